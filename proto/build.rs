@@ -34,5 +34,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         // These carry secrets; `transport::redacted` gives them a `Debug` that does not show them.
         .skip_debug([".lockkeeper.v1.JoinRequest", ".lockkeeper.v1.IssuingAuthority"])
         .compile_fds(descriptors)?;
+    // Two calls keep their released names on the wire; their methods are named like the rest of the code.
+    let generated = out.join("lockkeeper.v1.rs");
+    let mut code = std::fs::read_to_string(&generated)?;
+    for (call, method) in [("owed", "temporary_changes"), ("accept_owed", "accept_change")] {
+        for before in ["fn ", "::"] {
+            code = code.replace(&format!("{before}{call}("), &format!("{before}{method}("));
+        }
+    }
+    std::fs::write(generated, code)?;
     Ok(())
 }

@@ -13,16 +13,15 @@ use strum::VariantArray as _;
 
 /// A path that is looked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
-#[allow(missing_docs, reason = "each is told by its words")]
 pub enum Path {
     #[strum(serialize = "fault inside an open grant")]
     FaultInGrant,
     #[strum(serialize = "fault on the grant's holder")]
-    FaultOnHolder,
+    FaultOnMigratingNode,
     #[strum(serialize = "leader changed during a grant")]
     LeaderChangedInGrant,
     #[strum(serialize = "holder lost, grant taken away")]
-    HolderLost,
+    MigratingNodeLost,
     #[strum(serialize = "assigned agent lost")]
     AgentLost,
     #[strum(serialize = "second grant given")]
@@ -66,7 +65,7 @@ pub enum Path {
     #[strum(serialize = "commands said twice")]
     Echoed,
     #[strum(serialize = "stranger's session blocked the rollout")]
-    StrangerBlocked,
+    UnknownClientBlocked,
     #[strum(serialize = "effect said done and was not")]
     SaidDone,
     #[strum(serialize = "effect said failed and was done")]
@@ -172,9 +171,9 @@ impl Evidence<'_> {
         let tally = self.bed.tally;
         match path {
             Path::FaultInGrant => self.strikes.iter().any(|strike| strike.in_grant),
-            Path::FaultOnHolder => self.strikes.iter().any(|strike| strike.holder),
+            Path::FaultOnMigratingNode => self.strikes.iter().any(|strike| strike.on_migrating_node),
             Path::LeaderChangedInGrant => self.leader_changed_in_grant(),
-            Path::HolderLost => self.events("HALT: upgrader-lost") > 0,
+            Path::MigratingNodeLost => self.events("HALT: upgrader-lost") > 0,
             Path::AgentLost => self.events("HALT: member-lost") > 0,
             Path::SecondGrant => self.events("is elected to upgrade") > 1,
             Path::ExecutorChanged => self.events("is executor of main") > 1,
@@ -189,7 +188,7 @@ impl Evidence<'_> {
                 self.seen.iter().any(|o| matches!(o.seen, Seen::Started { torn, .. } if torn > 0))
             }
             Path::SnapshotTaken => self.seen.iter().any(|o| matches!(o.seen, Seen::Snapshot { .. })),
-            Path::StaleRefused => self.fact(|fact| matches!(fact, Fact::LedgerRefused { .. })),
+            Path::StaleRefused => self.fact(|fact| matches!(fact, Fact::FencingRefused { .. })),
             Path::UpgradeRefused => self.fact(|fact| matches!(fact, Fact::UpgradeRefused { .. })),
             Path::UpgradeLost => {
                 self.bed.world.lock().units.values().any(|unit| unit.end == Some(UnitEnd::Gone))
@@ -203,7 +202,7 @@ impl Evidence<'_> {
             Path::AbortRefused => self.deed("aborts", "rejected"),
             Path::ApplyRefused => self.deed("applies", "rejected"),
             Path::Echoed => self.bed.knobs.echoed() > 0,
-            Path::StrangerBlocked => self.events("blocked: forgotten-node") > 0,
+            Path::UnknownClientBlocked => self.events("blocked: forgotten-node") > 0,
             Path::SaidDone => self.fact(|f| matches!(f, Fact::Misfortune { what } if what == "says-done")),
             Path::SaidFailed => self.fact(|f| matches!(f, Fact::Misfortune { what } if what == "fails-done")),
             Path::Regranted => {
@@ -263,13 +262,13 @@ impl Evidence<'_> {
     }
 
     /// A holder was lost, and what the database was when it was proven out.
-    fn taken(&self, judged: impl Fn(u32) -> bool) -> bool {
+    fn taken(&self, checked: impl Fn(u32) -> bool) -> bool {
         let lost = self.seen.iter().find_map(|o| match &o.seen {
             Seen::Event { text, .. } if text.contains("HALT: upgrader-lost") => Some(o.at),
             _ => None,
         });
         let out = |line: &&Line, lost: u64| {
-            line.at >= lost && matches!(line.fact, Fact::HolderOut { schema, .. } if judged(schema))
+            line.at >= lost && matches!(line.fact, Fact::MigrationLockedOut { schema, .. } if checked(schema))
         };
         lost.is_some_and(|lost| self.lines.iter().any(|line| out(&line, lost)))
     }
@@ -307,12 +306,12 @@ impl Evidence<'_> {
         let mut spans = Vec::new();
         for line in &self.lines {
             match &line.fact {
-                Fact::UpgradeBegan { token, holder } => {
-                    running.insert(*token, (holder.clone(), line.at));
+                Fact::UpgradeBegan { token, migrating_node } => {
+                    running.insert(*token, (migrating_node.clone(), line.at));
                 }
                 Fact::UpgradeEnded { token, .. } => {
-                    if let Some((holder, began)) = running.remove(token) {
-                        spans.push((holder, began, line.at));
+                    if let Some((migrating_node, began)) = running.remove(token) {
+                        spans.push((migrating_node, began, line.at));
                     }
                 }
                 _ => {}
@@ -320,16 +319,18 @@ impl Evidence<'_> {
         }
         self.seen.iter().any(|o| {
             matches!(o.seen, Seen::Started { .. })
-                && spans
-                    .iter()
-                    .any(|(holder, began, ended)| o.who == *holder && (*began..*ended).contains(&o.at))
+                && spans.iter().any(|(migrating_node, began, ended)| {
+                    o.who == *migrating_node && (*began..*ended).contains(&o.at)
+                })
         })
     }
 
     fn switched_early(&self) -> bool {
         let from_begin = self.lines.iter().skip_while(|line| !matches!(line.fact, Fact::UpgradeBegan { .. }));
         from_begin
-            .take_while(|line| !matches!(line.fact, Fact::UpgradeEnded { .. } | Fact::HolderOut { .. }))
+            .take_while(|line| {
+                !matches!(line.fact, Fact::UpgradeEnded { .. } | Fact::MigrationLockedOut { .. })
+            })
             .any(|line| matches!(line.fact, Fact::Linked { .. }))
     }
 

@@ -21,7 +21,7 @@ pub enum Planted {
     CloseResetsSchema,
     /// The adapter leaves strangers inside when it shuts the door.
     #[strum(serialize = "shut-leaves-strangers")]
-    ShutLeavesStrangers,
+    LockoutLeavesClients,
     /// The core lets the upgrade begin before the backup is proven.
     UpgradeUnsaved,
     /// The core has members stopped before they are drained.
@@ -60,19 +60,19 @@ pub enum Planted {
     JournalRots,
     /// The adapter puts an older token back into the ledger when it closes a grant.
     #[strum(serialize = "close-lowers-ledger")]
-    CloseLowersLedger,
+    CloseLowersToken,
     /// The host starts an upgrade a second time when it is adopted.
     AdoptStartsAgain,
     /// The adapter's ledger takes a token below the highest: a statement that arrives late.
     #[strum(serialize = "ledger-takes-stale")]
-    LedgerTakesStale,
+    FencingTakesStale,
     /// The core writes nothing into the audit that no person asked for.
     AuditSkips,
     /// The adapter takes what a dump leaves out from the set of an earlier rollout.
     RestoreMixes,
     /// The core has a backup taken before nobody is proven to write.
     #[strum(serialize = "stranger-passes")]
-    StrangerPasses,
+    UnknownClientPasses,
     /// The core has members of a rolling rollout taken out together.
     FloorIgnored,
     /// The profile lets a hop climb one rung more than the vendor does.
@@ -122,7 +122,7 @@ impl Planted {
     /// Where it is looked for: in the light tier, which is cheap, if it was seen to be caught there.
     pub const fn tier(self) -> Tier {
         match self {
-            Planted::ShutLeavesStrangers
+            Planted::LockoutLeavesClients
             | Planted::ApplyDrifts
             | Planted::SyncLies
             | Planted::JournalRots
@@ -160,44 +160,44 @@ impl Planted {
     /// The invariant that must notice.
     pub const fn caught_by(self) -> Name {
         match self {
-            Planted::LostIsOut => Name::DoorShut,
-            Planted::CloseLeavesSessions => Name::DoorShut,
+            Planted::LostIsOut => Name::LockedOut,
+            Planted::CloseLeavesSessions => Name::LockedOut,
             Planted::CloseResetsSchema => Name::SchemaForward,
-            Planted::ShutLeavesStrangers => Name::DoorShut,
+            Planted::LockoutLeavesClients => Name::LockedOut,
             Planted::UpgradeUnsaved => Name::BackupBefore,
             Planted::StopUndrained => Name::DrainedBeforeStop,
             Planted::AdmitUnproven => Name::ProvenBeforeAdmit,
             Planted::StartTogether => Name::SerialStart,
             Planted::ApplyUnapproved => Name::OnlyApproved,
-            Planted::AbortForgets => Name::OwedSettled,
+            Planted::AbortForgets => Name::ChangesReverted,
             Planted::OldToken => Name::StaleRefused,
             Planted::EveryoneExecutes => Name::OneExecutor,
-            Planted::HaltAdmits => Name::HaltKeepsShut,
+            Planted::HaltAdmits => Name::HaltKeepsLockout,
             Planted::AbortGoesOn => Name::AbortIsFinal,
             Planted::PauseGoesOn => Name::AbortIsFinal,
             Planted::StartUnswitched => Name::VersionMatch,
-            Planted::HaltTurnsBack => Name::NoSilentWayBack,
+            Planted::HaltTurnsBack => Name::NoSilentRollback,
             Planted::BelieveSilence => Name::SuccessIsProven,
             Planted::BackGoesOn => Name::GatesHold,
             Planted::ApplyDrifts => Name::SameLogSameState,
             Planted::SyncLies => Name::NoDoubleVote,
             Planted::JournalRots => Name::StaysAlive,
-            Planted::CloseLowersLedger => Name::TokenMonotone,
+            Planted::CloseLowersToken => Name::TokenMonotone,
             Planted::AdoptStartsAgain => Name::OneUpgrader,
-            Planted::LedgerTakesStale => Name::TokenMonotone,
+            Planted::FencingTakesStale => Name::TokenMonotone,
             Planted::AuditSkips => Name::AuditComplete,
             Planted::RestoreMixes => Name::OneSet,
-            Planted::StrangerPasses => Name::NobodyForgotten,
+            Planted::UnknownClientPasses => Name::NobodyForgotten,
             Planted::FloorIgnored => Name::CapacityFloor,
             Planted::HopTooFar => Name::HopLimit,
             Planted::TwinPasses => Name::OneGroup,
-            Planted::LockedLate | Planted::UnlockedEarly => Name::DoorShut,
+            Planted::LockedLate | Planted::UnlockedEarly => Name::LockedOut,
             Planted::VersionOutweighs | Planted::NoRecheck => Name::SuccessIsProven,
             Planted::TakeTouched => Name::DestructiveOnce,
             Planted::SettingUnread => Name::ReplicationOff,
             Planted::LeftOutRuns => Name::VersionMatch,
             Planted::ProofUnread => Name::BackupBefore,
-            Planted::StayUntold => Name::OwedSettled,
+            Planted::StayUntold => Name::ChangesReverted,
             Planted::AbsentAwaited => Name::ServedAgain,
             Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
                 Name::NoWriteLost

@@ -1,5 +1,5 @@
 //! One simulated process: the shipped wiring of coordinator and agent, on a simulated machine. Everything that is put
-//! together here is put together by `Coordinator::start` and `Node::start`, as in a real process.
+//! together here is put together by `Coordinator::start` and `RunningAgent::start`, as in a real process.
 
 use crate::{
     cluster::Cluster,
@@ -15,11 +15,11 @@ use futures::{StreamExt as _, future::BoxFuture};
 use lockkeeper_agent::{
     facts::forward_sights,
     journal::Journal,
-    node::{Node, Parts as AgentParts},
+    node::{AgentParts, RunningAgent},
 };
 use lockkeeper_coordinator::{
     api::LocalRights,
-    assembly::{Coordinator, Parts},
+    assembly::{Coordinator, CoordinatorParts},
     group::machine::SharedTrail,
     raft::{Blocking, Marker, RaftHandle, ScopeLayer, Simulation, Store, StoreError, StoreMarker, Tuning},
 };
@@ -123,13 +123,13 @@ impl Process {
     async fn live(self, scope: ScopeLayer, incoming: mpsc::UnboundedReceiver<PeerIo>) -> Result<(), Ended> {
         let (store, found) = self.open_store()?;
         let journal = Journal::open(Box::new(self.power.journal()), self.clock.wall_ms())?;
-        let torn = journal.ledger().torn();
+        let torn = journal.attempts().torn();
         self.watch.saw(self.now.ms(), &self.me, Seen::Started { torn, store: found });
         let dialer = Arc::new(SimDialer::new(self.card.clone(), self.cluster.places.clone()));
         let clock = Arc::new(self.clock.clone());
         let host = FakeHost::new(self.me.clone(), self.world.clone(), self.clock.clone(), self.power.clone());
         let (report, reports) = watch::channel(HostReport::default());
-        let coordinator = Coordinator::start::<Simulation>(Parts {
+        let coordinator = Coordinator::start::<Simulation>(CoordinatorParts {
             me: self.me.clone(),
             incarnation: Incarnation(1),
             agent_version: BUILD.into(),
@@ -142,14 +142,14 @@ impl Process {
             local: LocalRights::default(),
             keys: Arc::default(),
             report: reports,
-            instance: lockkeeper_proto::port::Instance::default(),
+            instance: lockkeeper_proto::port::AgentInstance::default(),
             scope: Some(scope.clone()),
         })
         .await?;
         let incoming = tokio_stream::wrappers::UnboundedReceiverStream::new(incoming).map(io::Result::Ok);
         let server = coordinator.serve_peers(Box::pin(incoming), Box::pin(std::future::pending()));
         let group: Arc<dyn Group> = coordinator.group.clone();
-        let mut node = Node::start(AgentParts {
+        let mut node = RunningAgent::start(AgentParts {
             me: self.me.clone(),
             agent_version: BUILD.into(),
             allowed: ActionKind::ALL.into_iter().collect(),

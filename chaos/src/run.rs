@@ -2,7 +2,7 @@
 
 use crate::{
     bed::{Bed, Make},
-    fault::{Nemesis, Scene, Schedule},
+    fault::{Nemesis, Schedule, Situation},
     invariant::{Case, Dump, Invariants, Name},
     liveness::{self, Stuck},
     paths,
@@ -35,7 +35,7 @@ const PULLED_MS: u64 = 6_000;
 const DATABASE_LATE_MS: u64 = 5_000;
 
 /// How often the rollout's stage is looked at for triggers, ms.
-const SCENE_EVERY: u64 = 5;
+const SITUATION_EVERY: u64 = 5;
 
 /// What a run is asked to do.
 #[derive(Debug, Clone, Copy, Default)]
@@ -168,12 +168,12 @@ impl Run {
             self.bed.people.be_eager();
         }
         let begun = self.bed.now.ms();
-        let mut scene = Scene::default();
-        while !self.nemesis.is_done() && self.bed.now.ms() < begun + FAULTS_MS && scene.ended == 0 {
+        let mut situation = Situation::default();
+        while !self.nemesis.is_done() && self.bed.now.ms() < begun + FAULTS_MS && situation.ended == 0 {
             self.step()?;
-            if self.bed.now.ms().is_multiple_of(SCENE_EVERY) {
-                scene = Scene::of(&self.bed.watch);
-                self.nemesis.act(&mut self.bed, &scene, begun);
+            if self.bed.now.ms().is_multiple_of(SITUATION_EVERY) {
+                situation = Situation::of(&self.bed.watch);
+                self.nemesis.act(&mut self.bed, &situation, begun);
             }
         }
         self.bed.world.lock().is_alone = false;
@@ -228,7 +228,7 @@ impl Run {
         for who in self.bed.people.pulled() {
             self.bed.power_off(&who, self.bed.now.ms() + PULLED_MS);
         }
-        self.judge();
+        self.check_invariants();
         let caught = self.invariants.broken().any(|violation| Some(violation.name) == self.catcher);
         if caught { Err(Stuck::Caught) } else { Ok(()) }
     }
@@ -240,7 +240,7 @@ impl Run {
                 if self.bed.watch.newest().is_none_or(|state| state.applied.0 < index) {
                     return;
                 }
-                victim.find(&self.bed, &Scene::of(&self.bed.watch))
+                victim.find(&self.bed, &Situation::of(&self.bed.watch))
             }
             Some(Plot::KillAtEffect(..) | Plot::PowerAtEffect(..)) => {
                 let struck = self.bed.world.lock().struck.take();
@@ -248,11 +248,11 @@ impl Run {
                 Some(who)
             }
             Some(Plot::KillUpgrader(moment) | Plot::PowerUpgrader(moment)) => {
-                let holder = Scene::of(&self.bed.watch).holder;
-                if holder.is_none() || Moment::of(&self.bed.world.lock()) != moment {
+                let migrating_node = Situation::of(&self.bed.watch).migrating_node;
+                if migrating_node.is_none() || Moment::of(&self.bed.world.lock()) != moment {
                     return;
                 }
-                holder
+                migrating_node
             }
             Some(Plot::Seed | Plot::Quiet) | None => return,
         };
@@ -272,7 +272,7 @@ impl Run {
     }
 
     /// Looks at what is new, with every oracle.
-    fn judge(&mut self) {
+    fn check_invariants(&mut self) {
         let seen = self.bed.watch.since(self.seen);
         self.seen += seen.len();
         let deeds = self.bed.people.deeds_since(self.deeds);

@@ -13,7 +13,6 @@ use std::{
 
 /// One thing a process showed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each field is what its name says; the variants are described")]
 pub enum Seen {
     /// The process runs; how many torn ends its journal has had cut off, and whether it found a store.
     Started { torn: u64, store: bool },

@@ -19,9 +19,9 @@ const TAKEN_MIN: usize = 20;
 /// A path that no seed takes is not tested, whatever the oracles say. Those of stores and votes are the whole tier's.
 const MUST: [Path; 23] = [
     Path::FaultInGrant,
-    Path::FaultOnHolder,
+    Path::FaultOnMigratingNode,
     Path::LeaderChangedInGrant,
-    Path::HolderLost,
+    Path::MigratingNodeLost,
     Path::AgentLost,
     Path::SecondGrant,
     Path::ExecutorChanged,
@@ -34,7 +34,7 @@ const MUST: [Path; 23] = [
     Path::Retried,
     Path::AbortRaced,
     Path::Echoed,
-    Path::StrangerBlocked,
+    Path::UnknownClientBlocked,
     Path::LongPause,
     Path::TakenUntouched,
     Path::TakenTouched,

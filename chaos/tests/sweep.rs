@@ -25,7 +25,7 @@ const TAKEN_MIN: usize = 20;
 /// that need neither store nor vote are demanded of the light tier.
 const MUST: [Path; 9] = [
     Path::FaultInGrant,
-    Path::FaultOnHolder,
+    Path::FaultOnMigratingNode,
     Path::LeaderChangedInGrant,
     Path::LongSilence,
     Path::LongPause,

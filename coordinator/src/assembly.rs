@@ -29,7 +29,7 @@ use crate::{
 use futures::future::BoxFuture;
 use lockkeeper_core::ids::{Incarnation, MemberName};
 use lockkeeper_proto::{
-    port::{Clock, HostReport, Instance, Observer},
+    port::{AgentInstance, Clock, HostReport, Observer},
     transport::{Dialer, Incoming, ServeError, joining_server, peer_server, renewing_server},
 };
 use std::{future::Future, sync::Arc};
@@ -37,7 +37,7 @@ use tokio::{sync::watch, task::JoinSet};
 use tower::util::option_layer;
 
 /// What a voter's coordinator is made of.
-pub struct Parts {
+pub struct CoordinatorParts {
     /// This node.
     pub me: MemberName,
     /// Its identity's incarnation.
@@ -63,7 +63,7 @@ pub struct Parts {
     /// What the agent sees of its host.
     pub report: watch::Receiver<HostReport>,
     /// Which running of this agent; the default tells nothing.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// Simulation only: where its random numbers come from, also in tasks and requests.
     pub scope: Option<ScopeLayer>,
 }
@@ -87,12 +87,12 @@ impl Coordinator {
     /// Starts everything but the services.
     ///
     /// This and the services are boxed: what is behind them is compiled here, and not again in every program.
-    pub fn start<Rt: Runtime>(parts: Parts) -> BoxFuture<'static, Result<Self, StartError>> {
+    pub fn start<Rt: Runtime>(parts: CoordinatorParts) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(Self::assemble(parts, start_raft::<Rt>))
     }
 
     async fn assemble(
-        parts: Parts,
+        parts: CoordinatorParts,
         start_raft: fn(Setup) -> BoxFuture<'static, Result<RaftHandle, StartError>>,
     ) -> Result<Self, StartError> {
         let (machine, state) = StateMachine::new();

@@ -22,7 +22,7 @@ use lockkeeper_core::{
         Rollout, State,
         amend::as_planned,
         earlier, proven,
-        state::{Config, Group},
+        state::{Config, GroupIdentity},
     },
     time::{LogTime, Millis},
     version::Version,
@@ -285,7 +285,7 @@ impl<'a> PlanRequest<'a> {
 
 /// A plan from what was observed that the linter has nothing against, or what stands in its way.
 pub fn made(
-    group: &Group,
+    group: &GroupIdentity,
     config: &Config,
     profile: &Profile,
     observed: &Observed,

@@ -4,7 +4,7 @@
 
 use lockkeeper_coordinator::{
     group::consensus::Leadership,
-    leader::voters::{Change, change},
+    leader::voters::{VoterChange, change},
 };
 use lockkeeper_core::{
     ids::{Digest, Incarnation, MemberName, NodeId},
@@ -36,19 +36,19 @@ fn state() -> State {
 }
 
 /// Applies what is due until nothing is; answers the changes.
-fn settle(state: &State, now: &mut Leadership) -> Vec<Change> {
+fn settle(state: &State, now: &mut Leadership) -> Vec<VoterChange> {
     let mut made = Vec::new();
     while let Some(due) = change(state, now) {
         match &due {
-            Change::AddLearner(id, member) => now.learners.push((*id, member.clone(), true)),
-            Change::SetVoters(ids) => {
+            VoterChange::AddLearner(id, member) => now.learners.push((*id, member.clone(), true)),
+            VoterChange::SetVoters(ids) => {
                 let mut all: Vec<(NodeId, MemberName)> = now.voters.clone();
                 all.extend(now.learners.iter().map(|(id, member, _)| (*id, member.clone())));
                 let (voters, others) = all.into_iter().partition(|(id, _)| ids.contains(id));
                 now.voters = voters;
                 now.learners = others.into_iter().map(|(id, member)| (id, member, true)).collect();
             }
-            Change::RemoveLearner(id) => now.learners.retain(|l| l.0 != *id),
+            VoterChange::RemoveLearner(id) => now.learners.retain(|l| l.0 != *id),
         }
         made.push(due);
         assert!(made.len() < 20, "it never settles: {made:?}");
@@ -73,7 +73,10 @@ fn an_added_voter_votes_and_a_leaving_one_loses_vote_then_log() {
     state.trust.votes.remove(&name("n3"));
     state.trust.leaving.insert(name("n3"));
     let made = settle(&state, &mut now);
-    assert_eq!(made, [Change::SetVoters(vec![NodeId(1), NodeId(2)]), Change::RemoveLearner(NodeId(3))]);
+    assert_eq!(
+        made,
+        [VoterChange::SetVoters(vec![NodeId(1), NodeId(2)]), VoterChange::RemoveLearner(NodeId(3))]
+    );
     // Gone from the group, it is not taken in again.
     state.trust.leaving.clear();
     state.nodes.remove(&name("n3"));
@@ -87,7 +90,7 @@ fn a_leader_that_leaves_gives_up_its_own_vote() {
     state.trust.votes = [name("n2"), name("n3")].into();
     settle(&state, &mut now);
     state.trust.leaving.insert(name("n1"));
-    assert_eq!(change(&state, &now), Some(Change::SetVoters(vec![NodeId(2), NodeId(3)])));
+    assert_eq!(change(&state, &now), Some(VoterChange::SetVoters(vec![NodeId(2), NodeId(3)])));
 }
 
 #[test]
@@ -99,7 +102,7 @@ fn one_that_knows_too_little_gets_no_vote() {
     state.trust.votes.insert(name("n2"));
     assert!(settle(&state, &mut now).is_empty());
     state.nodes.get_mut(&name("n2")).unwrap().feature = 2;
-    assert_eq!(settle(&state, &mut now), [Change::SetVoters(vec![NodeId(1), NodeId(2)])]);
+    assert_eq!(settle(&state, &mut now), [VoterChange::SetVoters(vec![NodeId(1), NodeId(2)])]);
 }
 
 #[test]
@@ -108,7 +111,7 @@ fn a_node_enrolled_anew_replaces_its_old_number() {
     let mut now = founded(&state);
     state.nodes.get_mut(&name("n4")).unwrap().id = NodeId(5);
     let made = settle(&state, &mut now);
-    assert_eq!(made, [Change::AddLearner(NodeId(5), name("n4")), Change::RemoveLearner(NodeId(4))]);
+    assert_eq!(made, [VoterChange::AddLearner(NodeId(5), name("n4")), VoterChange::RemoveLearner(NodeId(4))]);
 }
 
 #[test]
@@ -122,5 +125,5 @@ fn a_wanted_voter_takes_the_place_of_another_and_never_the_leaders() {
     now.leader = leads("n2");
     assert_eq!(change(&state, &now), None);
     now.leader = leads("n1");
-    assert_eq!(change(&state, &now), Some(Change::SetVoters(vec![NodeId(1)])));
+    assert_eq!(change(&state, &now), Some(VoterChange::SetVoters(vec![NodeId(1)])));
 }

@@ -35,7 +35,7 @@ const LOOK_DEADLINE: Millis = Millis::from_secs(40);
 
 /// What was seen, and when.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sight {
+pub struct TimedObservation {
     /// What was seen.
     pub facts: HostFacts,
     /// When, on this machine's boot clock; for ages.
@@ -44,21 +44,24 @@ pub struct Sight {
     pub as_of_ms: u64,
 }
 
-impl Sight {
+impl TimedObservation {
     /// As JSON, which travels to the leader.
     pub fn json(&self) -> String {
         // Plain data with text keys always serialises; an empty text counts as "not looked yet".
         serde_json::to_string(&self.facts).unwrap_or_default()
     }
 
-    /// The digest of [`Sight::json`], so that unchanged facts need not travel.
+    /// The digest of [`TimedObservation::json`], so that unchanged facts need not travel.
     pub fn digest(&self) -> Digest {
         Digest::of(self.json().as_bytes())
     }
 }
 
 /// Hands what the agent sees to its coordinator, until the agent has ended.
-pub async fn forward_sights(mut sights: watch::Receiver<Option<Sight>>, reports: watch::Sender<HostReport>) {
+pub async fn forward_sights(
+    mut sights: watch::Receiver<Option<TimedObservation>>,
+    reports: watch::Sender<HostReport>,
+) {
     loop {
         let sight = sights.borrow_and_update().clone();
         if let Some(sight) = sight {
@@ -95,7 +98,7 @@ pub async fn keep(
     me: MemberName,
     group: Arc<dyn Group>,
     observer: HostObserver,
-    sights: watch::Sender<Option<Sight>>,
+    sights: watch::Sender<Option<TimedObservation>>,
 ) {
     let mut follow = group.follow();
     // What to look at follows from the cluster file alone; reading profiles anew at each look would cost more than
@@ -151,7 +154,7 @@ pub async fn keep(
             () if often => WATCH_EVERY,
             () => LOOK_EVERY,
         };
-        sights.send_replace(Some(Sight { facts, at: began, as_of_ms: clock.wall_ms() }));
+        sights.send_replace(Some(TimedObservation { facts, at: began, as_of_ms: clock.wall_ms() }));
         tokio::select! {
             () = clock.sleep(pause) => {}
             changed = follow.wait_for(|now| occasion(now, &me) != seen || health::round(&now.state, &me) != round) => if changed.is_err() { return },
@@ -197,10 +200,10 @@ fn watched(state: &State, me: &MemberName) -> BTreeMap<BalancerName, BalancerSpe
     let keeps_out = |step: &Step, name: &BalancerName| {
         matches!(&step.target, Target::Balancer(balancer, _) if balancer == name)
             && step
-                .owes
+                .makes_change
                 .as_ref()
-                .and_then(|key| rollout.owed.get(key))
-                .is_some_and(|owed| owed.state.is_open())
+                .and_then(|key| rollout.temporary_changes.get(key))
+                .is_some_and(|change| change.state.is_open())
     };
     let balancers = rollout.plan.targets.balancers.iter().filter(|(name, _)| {
         rollout.executors.get(&SharedTarget::Balancer((*name).clone())) == Some(me)

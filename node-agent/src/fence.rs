@@ -3,7 +3,7 @@
 //! Knows targets and tokens. Lives inside the journal's ledger, so it outlives restarts. Does not know what an effect
 //! is, and guards this host only: shared targets have a fence of their own, or one executor.
 
-use crate::journal::record::Key;
+use crate::journal::record::AttemptKey;
 use lockkeeper_core::{
     ids::{Attempt, StepId, Token},
     plan::Target,
@@ -70,15 +70,16 @@ impl Fence {
     pub fn admits<'a>(
         &self,
         target: &Target,
-        key: &Key,
-        mut started: impl Iterator<Item = &'a Key>,
+        key: &AttemptKey,
+        mut started: impl Iterator<Item = &'a AttemptKey>,
     ) -> Result<(), Stale> {
         let Some(highest) = self.highest(target) else { return Ok(()) };
         if key.token < highest {
             return Err(Stale::Lower { target: target.clone(), found: key.token, highest });
         }
-        let same =
-            |other: &Key| other.token == key.token && other.rollout == key.rollout && other.step == key.step;
+        let same = |other: &AttemptKey| {
+            other.token == key.token && other.rollout == key.rollout && other.step == key.step
+        };
         match started.find(|other| same(other) && other.attempt != key.attempt) {
             None => Ok(()),
             Some(used) => Err(Stale::Reused {

@@ -9,7 +9,7 @@ pub use lockkeeper_core::profile::VersionQuery;
 use lockkeeper_core::{
     ids::{Attempt, ClusterId, DatabaseName, MemberName, RolloutId, StepId, Token},
     output,
-    plan::{Action, OwedKey, Targets, action::Setting},
+    plan::{Action, ChangeKey, Targets, action::Setting},
     rollout::{ClientAddress, Marks, backup_jobs::BackupJob},
 };
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ pub struct Work {
     /// Databases whose grant is open, with the holder; doors of all others are closed or not yet shut.
     pub grants: BTreeMap<DatabaseName, (MemberName, Token)>,
     /// What is owed for this step's target, if this step changes something.
-    pub owes: Option<OwedKey>,
+    pub makes_change: Option<ChangeKey>,
     /// Addresses whose database sessions a person gave up: they are ended where nobody may write.
     pub permitted: BTreeSet<ClientAddress>,
     /// For a step that runs an installer: what was changed to make room for it. It is not started while one of them reads

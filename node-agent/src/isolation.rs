@@ -68,7 +68,7 @@ pub struct Rules {
 
 /// The note that this host is isolated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
+pub struct IsolationNote {
     /// Version of this form.
     pub version: u32,
     /// Since when, unix milliseconds.
@@ -82,7 +82,7 @@ pub struct Note {
     pub by_itself: bool,
 }
 
-impl Note {
+impl IsolationNote {
     /// Of an isolation that a person wants.
     pub fn new(why: impl Into<String>, now_ms: u64) -> Self {
         Self { version: 1, since_ms: now_ms, why: why.into(), proven_ms: None, by_itself: false }
@@ -96,7 +96,7 @@ impl Note {
     /// Reads it; none if this host is not isolated. One that cannot be read counts as isolated and unproven.
     pub fn load(path: &Path) -> io::Result<Option<Self>> {
         let Some(bytes) = FsDisk::new(path)?.read(LENGTH_MAX)? else { return Ok(None) };
-        Ok(Some(serde_json::from_slice(&bytes).unwrap_or_else(|_| Note::new("noted earlier", 0))))
+        Ok(Some(serde_json::from_slice(&bytes).unwrap_or_else(|_| IsolationNote::new("noted earlier", 0))))
     }
 
     /// Whether the isolation was proven since this boot, and no later proof failed. Rules do not outlive a boot, so an
@@ -135,24 +135,34 @@ mod tests {
     fn a_note_reads_back_and_a_damaged_one_counts() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("isolation.json");
-        assert_eq!(Note::load(&path).unwrap(), None);
-        Note::remove(&path).unwrap();
-        let note = Note { proven_ms: Some(7), ..Note::new("uid 0: a drill", 5) };
+        assert_eq!(IsolationNote::load(&path).unwrap(), None);
+        IsolationNote::remove(&path).unwrap();
+        let note = IsolationNote { proven_ms: Some(7), ..IsolationNote::new("uid 0: a drill", 5) };
         note.save(&path).unwrap();
-        assert_eq!(Note::load(&path).unwrap(), Some(note));
-        Note::new("\u{1}".repeat(100_000), 5).save(&path).unwrap();
-        assert_eq!(Note::load(&path).unwrap().unwrap().since_ms, 5);
+        assert_eq!(IsolationNote::load(&path).unwrap(), Some(note));
+        IsolationNote::new("\u{1}".repeat(100_000), 5).save(&path).unwrap();
+        assert_eq!(IsolationNote::load(&path).unwrap().unwrap().since_ms, 5);
         std::fs::write(&path, "{").unwrap();
-        assert_eq!(Note::load(&path).unwrap().unwrap().proven_ms, None);
-        Note::remove(&path).unwrap();
-        assert_eq!(Note::load(&path).unwrap(), None);
+        assert_eq!(IsolationNote::load(&path).unwrap().unwrap().proven_ms, None);
+        IsolationNote::remove(&path).unwrap();
+        assert_eq!(IsolationNote::load(&path).unwrap(), None);
     }
 
     #[test]
     fn a_person_takes_over_what_a_copy_did_by_itself_and_nothing_else() {
-        let own = Note { proven_ms: Some(7), by_itself: true, ..Note::new("quarantine LK6207", 5) };
-        assert_eq!(own.adopted("a drill".into()), Note { proven_ms: Some(7), ..Note::new("a drill", 5) });
-        assert_eq!(Note::new("a drill", 5).adopted("again".into()), Note::new("a drill", 5));
+        let own = IsolationNote {
+            proven_ms: Some(7),
+            by_itself: true,
+            ..IsolationNote::new("quarantine LK6207", 5)
+        };
+        assert_eq!(
+            own.adopted("a drill".into()),
+            IsolationNote { proven_ms: Some(7), ..IsolationNote::new("a drill", 5) }
+        );
+        assert_eq!(
+            IsolationNote::new("a drill", 5).adopted("again".into()),
+            IsolationNote::new("a drill", 5)
+        );
     }
 
     #[test]

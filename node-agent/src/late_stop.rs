@@ -30,7 +30,7 @@ pub async fn keep(context: Arc<Context>, opening: GuardOpening) {
         let view = follow.borrow_and_update().clone();
         if due(&context, &view.state, &opening).is_some() {
             // A start that was under way when the host was cut off comes to its end first.
-            while context.journal().ledger().open().next().is_some() {
+            while context.journal().attempts().open().next().is_some() {
                 context.clock.sleep(limits::LOOK_EVERY).await;
             }
             // What this agent hears may be old: its member may be included again.

@@ -23,6 +23,6 @@ mod retention;
 pub mod settings;
 pub mod task;
 
-pub use node::{Node, Parts};
+pub use node::{AgentParts, RunningAgent};
 
 pub use lockkeeper_proto::transport::crypto_provider;

@@ -6,7 +6,7 @@
 use crate::{
     announce,
     clock::Clock,
-    facts::{self, HostObserver, Sight},
+    facts::{self, HostObserver, TimedObservation},
     host::Host,
     journal::Journal,
     late_stop::{self, GuardOpening},
@@ -21,7 +21,7 @@ use tokio::{
 };
 
 /// What an agent is made of.
-pub struct Parts {
+pub struct AgentParts {
     /// Its name in the cluster file.
     pub me: MemberName,
     /// Its build.
@@ -54,19 +54,19 @@ impl JournalTurn {
 }
 
 /// A running agent.
-pub struct Node {
+pub struct RunningAgent {
     context: Arc<Context>,
     executor: JoinHandle<Result<(), TaskError>>,
     // Aborted when the node is dropped.
     helpers: JoinSet<()>,
     stop: watch::Sender<bool>,
-    sights: watch::Receiver<Option<Sight>>,
+    sights: watch::Receiver<Option<TimedObservation>>,
 }
 
-impl Node {
+impl RunningAgent {
     /// Starts everything. Must run inside a runtime.
-    pub fn start(parts: Parts) -> Self {
-        let Parts { me, agent_version, allowed, group, host, clock, journal, guard_opening } = parts;
+    pub fn start(parts: AgentParts) -> Self {
+        let AgentParts { me, agent_version, allowed, group, host, clock, journal, guard_opening } = parts;
         let observer = HostObserver { host: host.clone(), clock: clock.clone() };
         let context = Arc::new(Context::new(me.clone(), group.clone(), host, clock, allowed, journal));
         let (stop, stopping) = watch::channel(false);
@@ -83,7 +83,7 @@ impl Node {
     }
 
     /// What the agent sees of its host; none before the first look.
-    pub fn sights(&self) -> watch::Receiver<Option<Sight>> {
+    pub fn sights(&self) -> watch::Receiver<Option<TimedObservation>> {
         self.sights.clone()
     }
 
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Waits for the end of the executor: an error means that the whole agent must stop, because it may not act
-    /// without its memory; `Ok` that the group is gone or [`Node::stop`] was called.
+    /// without its memory; `Ok` that the group is gone or [`RunningAgent::stop`] was called.
     pub async fn ended(&mut self) -> Result<(), TaskError> {
         match (&mut self.executor).await {
             Ok(ended) => ended,
@@ -111,7 +111,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for RunningAgent {
     fn drop(&mut self) {
         // A simulated crash, or an agent that gives up: whatever waits is dropped where it stands.
         self.executor.abort();

@@ -32,7 +32,7 @@ const VALUE_MAX: u64 = 4096;
 
 /// A kind of fact that tells one machine from another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum MachineFact {
     /// The virtual machine's generation id.
     VmGeneration,
     /// The board's or virtual machine's UUID.
@@ -45,30 +45,35 @@ pub enum Source {
     Cloud,
 }
 
-impl Source {
+impl MachineFact {
     /// All of them, the strongest first.
-    pub const ALL: [Source; 5] =
-        [Source::VmGeneration, Source::Smbios, Source::MachineId, Source::Macs, Source::Cloud];
+    pub const ALL: [MachineFact; 5] = [
+        MachineFact::VmGeneration,
+        MachineFact::Smbios,
+        MachineFact::MachineId,
+        MachineFact::Macs,
+        MachineFact::Cloud,
+    ];
 
     /// The word of `agent.toml`.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Source::VmGeneration => "vm-generation",
-            Source::Smbios => "smbios",
-            Source::MachineId => "machine-id",
-            Source::Macs => "macs",
-            Source::Cloud => "cloud",
+            MachineFact::VmGeneration => "vm-generation",
+            MachineFact::Smbios => "smbios",
+            MachineFact::MachineId => "machine-id",
+            MachineFact::Macs => "macs",
+            MachineFact::Cloud => "cloud",
         }
     }
 
     /// Where Linux shows it, below the root of the file system.
     const fn path(self) -> &'static str {
         match self {
-            Source::VmGeneration => "sys/firmware/qemu_fw_cfg/by_name/etc/vmgenid_guid/raw",
-            Source::Smbios => "sys/class/dmi/id/product_uuid",
-            Source::MachineId => "etc/machine-id",
-            Source::Macs => "sys/class/net",
-            Source::Cloud => "var/lib/cloud/data/instance-id",
+            MachineFact::VmGeneration => "sys/firmware/qemu_fw_cfg/by_name/etc/vmgenid_guid/raw",
+            MachineFact::Smbios => "sys/class/dmi/id/product_uuid",
+            MachineFact::MachineId => "etc/machine-id",
+            MachineFact::Macs => "sys/class/net",
+            MachineFact::Cloud => "var/lib/cloud/data/instance-id",
         }
     }
 }
@@ -80,7 +85,7 @@ pub enum Unsupported {
     #[error("LK6213: this system does not show {}: there is no {}", source_kind.as_str(), path.display())]
     NotThere {
         /// Which fact.
-        source_kind: Source,
+        source_kind: MachineFact,
         /// Where it would be.
         path: PathBuf,
     },
@@ -88,7 +93,7 @@ pub enum Unsupported {
     #[error("LK6214: {} cannot be read from {}, or is a placeholder", source_kind.as_str(), path.display())]
     Unreadable {
         /// Which fact.
-        source_kind: Source,
+        source_kind: MachineFact,
         /// Where it is.
         path: PathBuf,
     },
@@ -105,33 +110,33 @@ impl Unsupported {
 }
 
 /// Reads the chosen signals of the machine whose file system begins at `root`.
-pub fn signals(root: &Path, sources: &BTreeSet<Source>) -> Signals {
+pub fn signals(root: &Path, sources: &BTreeSet<MachineFact>) -> Signals {
     #[cfg(windows)]
     if root == Path::new("/") {
         return windows::signals(sources);
     }
-    let chosen = |source: Source| sources.contains(&source).then(|| root.join(source.path()));
-    let line = |source: Source| chosen(source).and_then(|path| value(&path));
+    let chosen = |source: MachineFact| sources.contains(&source).then(|| root.join(source.path()));
+    let line = |source: MachineFact| chosen(source).and_then(|path| value(&path));
     Signals {
-        machine_id: line(Source::MachineId),
-        smbios: line(Source::Smbios),
-        cloud: line(Source::Cloud),
-        vm_generation: chosen(Source::VmGeneration).and_then(|path| vm_generation(&path)),
-        macs: chosen(Source::Macs).and_then(|net| macs(&net).ok()).unwrap_or_default(),
+        machine_id: line(MachineFact::MachineId),
+        smbios: line(MachineFact::Smbios),
+        cloud: line(MachineFact::Cloud),
+        vm_generation: chosen(MachineFact::VmGeneration).and_then(|path| vm_generation(&path)),
+        macs: chosen(MachineFact::Macs).and_then(|net| macs(&net).ok()).unwrap_or_default(),
     }
 }
 
 /// What of the chosen sources this machine does not show, and why.
-pub fn unsupported(root: &Path, sources: &BTreeSet<Source>) -> Vec<Unsupported> {
+pub fn unsupported(root: &Path, sources: &BTreeSet<MachineFact>) -> Vec<Unsupported> {
     let read = signals(root, sources);
-    let missing = |source: &Source| match source {
-        Source::VmGeneration => read.vm_generation.is_none(),
-        Source::Smbios => read.smbios.is_none(),
-        Source::MachineId => read.machine_id.is_none(),
-        Source::Macs => read.macs.is_empty(),
-        Source::Cloud => read.cloud.is_none(),
+    let missing = |source: &MachineFact| match source {
+        MachineFact::VmGeneration => read.vm_generation.is_none(),
+        MachineFact::Smbios => read.smbios.is_none(),
+        MachineFact::MachineId => read.machine_id.is_none(),
+        MachineFact::Macs => read.macs.is_empty(),
+        MachineFact::Cloud => read.cloud.is_none(),
     };
-    let why = |source: &Source| {
+    let why = |source: &MachineFact| {
         let (source_kind, path) = (*source, root.join(source.path()));
         if path.exists() {
             Unsupported::Unreadable { source_kind, path }
@@ -211,8 +216,8 @@ mod tests {
         fs::write(path, text).unwrap();
     }
 
-    fn all() -> BTreeSet<Source> {
-        Source::ALL.into()
+    fn all() -> BTreeSet<MachineFact> {
+        MachineFact::ALL.into()
     }
 
     #[test]
@@ -222,13 +227,13 @@ mod tests {
         put(root, "etc/machine-id", "0123456789abcdef0123456789abcdef\n");
         put(root, "sys/class/dmi/id/product_uuid", "00000000-0000-0000-0000-000000000000\n");
         let mut page = vec![0; 4096];
-        put(root, Source::VmGeneration.path(), "");
-        fs::write(root.join(Source::VmGeneration.path()), &page).unwrap();
+        put(root, MachineFact::VmGeneration.path(), "");
+        fs::write(root.join(MachineFact::VmGeneration.path()), &page).unwrap();
         assert_eq!(signals(root, &all()).vm_generation, None, "no id was set");
         page[GENERATION].copy_from_slice(&[0xab; 16]);
-        fs::write(root.join(Source::VmGeneration.path()), &page).unwrap();
+        fs::write(root.join(MachineFact::VmGeneration.path()), &page).unwrap();
         assert_eq!(signals(root, &all()).vm_generation.as_deref(), Some("ab".repeat(16).as_str()));
-        assert_eq!(signals(root, &BTreeSet::from([Source::Macs])), Signals::default());
+        assert_eq!(signals(root, &BTreeSet::from([MachineFact::Macs])), Signals::default());
         let said: Vec<_> = unsupported(root, &all()).iter().map(|u| u.to_string()[..6].to_owned()).collect();
         assert_eq!(said, ["LK6214", "LK6213", "LK6213"], "smbios is a placeholder; no cards, no cloud");
     }

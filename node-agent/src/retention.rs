@@ -103,7 +103,7 @@ fn work(context: &Context, state: &State, gone: &CleanUp) -> Option<Work> {
         inputs: BTreeMap::new(),
         captured: None,
         grants: BTreeMap::new(),
-        owes: None,
+        makes_change: None,
         permitted: Default::default(),
         held: Vec::new(),
         expected: None,

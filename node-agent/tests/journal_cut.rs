@@ -33,7 +33,7 @@ struct Final {
     failures: BTreeSet<String>,
 }
 
-fn judge(outside: &Outside, end: End) -> Final {
+fn final_state(outside: &Outside, end: End) -> Final {
     let journal = lockkeeper_agent::journal::Journal::open(
         Box::new(lockkeeper_agent::journal::MemoryDisk::holding(
             [&outside.disk[..], &outside.unsynced].concat(),
@@ -51,7 +51,7 @@ fn judge(outside: &Outside, end: End) -> Final {
         unsettled: rollout.plan.steps.iter().filter(|s| !rollout.is_settled(s.id)).map(|s| s.id.0).collect(),
         settings: outside.world.settings.values().cloned().collect(),
         upgraded: outside.world.upgraded,
-        open_attempts: journal.map_or(usize::MAX, |journal| journal.ledger().open().count()),
+        open_attempts: journal.map_or(usize::MAX, |journal| journal.attempts().open().count()),
         rejected: outside.log.rejected,
         failures: outside.log.failures.iter().filter(|code| *code != "LK6101").cloned().collect(),
     }
@@ -68,7 +68,7 @@ struct Count {
 impl Count {
     fn end(&mut self, what: &str, outside: &Outside, end: End, wanted: Option<&Final>) {
         self.runs += 1;
-        let found = judge(outside, end);
+        let found = final_state(outside, end);
         // An outcome or intent said again after its answer was lost may come too late; that is no difference.
         let same =
             wanted.is_none_or(|wanted| Final { rejected: wanted.rejected, ..found.clone() } == *wanted);
@@ -87,7 +87,7 @@ fn all_cuts(role: Role, lying: bool, every: u64) -> Count {
     let world = World { busy: [(ActionKind::UpgradeDatabase, 1)].into(), ..World::default() };
     let fresh = Outside { log: Log::begun(role), world, ..Outside::default() };
     let (clean, end, points) = live(&fresh, &plot(0));
-    let wanted = judge(&clean, end);
+    let wanted = final_state(&clean, end);
     if !lying {
         assert_eq!(wanted.status, "completed", "{wanted:#?}");
         assert_eq!(wanted.settings, BTreeSet::from([World::ORIGINAL.to_owned()]));

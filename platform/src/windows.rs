@@ -415,9 +415,9 @@ pub mod signal {
         /// Comes back with the next one.
         pub async fn recv(&mut self) -> Option<()> {
             match self {
-                Signal::Terminate(closed, shut, stop) => tokio::select! {
+                Signal::Terminate(closed, lockout, stop) => tokio::select! {
                     told = closed.recv() => told,
-                    told = shut.recv() => told,
+                    told = lockout.recv() => told,
                     told = stop.wait_for(|stop| *stop) => told.ok().map(drop),
                 },
                 Signal::Interrupt(interrupted, broken) => tokio::select! {

@@ -1,7 +1,6 @@
 //! Wire types, conversions and transport. prost, tonic and rustls types stop here.
 
 /// Generated from the `.proto` files; only conversions and the thin service files name these types.
-#[expect(missing_docs, reason = "generated code; the .proto files carry the comments")]
 #[allow(clippy::all, reason = "generated code")]
 pub mod pb {
     tonic::include_proto!("lockkeeper.v1");

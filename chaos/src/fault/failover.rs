@@ -7,19 +7,19 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 const FORWARD: [ActionKind; 10] = [
     ActionKind::ProveNoWriters,
-    ActionKind::ShutDoor,
+    ActionKind::LockOut,
     ActionKind::Backup,
     ActionKind::ProveBackup,
-    ActionKind::MintCredential,
-    ActionKind::AdmitHolder,
+    ActionKind::CreateLogin,
+    ActionKind::AdmitMigration,
     ActionKind::CloseGrant,
     ActionKind::SwitchRelease,
-    ActionKind::OpenDoor,
+    ActionKind::Unlock,
     ActionKind::Admit,
 ];
 
 const ROLLBACK: [ActionKind; 4] =
-    [ActionKind::ProveNoWriters, ActionKind::ShutDoor, ActionKind::RestoreDatabase, ActionKind::OpenDoor];
+    [ActionKind::ProveNoWriters, ActionKind::LockOut, ActionKind::RestoreDatabase, ActionKind::Unlock];
 
 /// Every eighth seed aims at the middle of a migration whose tool could resume, where the schema's version misleads most.
 pub(super) const fn is_mid_migration(seed: u64) -> bool {

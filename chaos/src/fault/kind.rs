@@ -10,7 +10,7 @@ pub enum Victim {
     /// Who leads.
     Leader,
     /// Who holds the open grant; the leader, if nobody does.
-    Holder,
+    MigratingNode,
     /// Who works the database's door.
     Executor,
     /// Who has an assignment.
@@ -57,7 +57,7 @@ pub enum Kind {
     /// Effects take so many times as long.
     Slowness(u32),
     /// Somebody nobody knows logs in to the database.
-    Stranger,
+    UnknownClient,
     /// Proposals are said again later, so many of a thousand.
     Echo(u32),
     /// The next statement to the database's ledger arrives late. Its sender is killed meanwhile, or loses its connection
@@ -119,7 +119,7 @@ impl Kind {
             Kind::Cut(_, Thing::Balancer) => "cut from balancer",
             Kind::Misfortune(_) => "effects go wrong",
             Kind::Slowness(_) => "effects are slow",
-            Kind::Stranger => "stranger logs in",
+            Kind::UnknownClient => "stranger logs in",
             Kind::Echo(_) => "commands duplicated",
             Kind::Late { dies: true } => "statement late, agent killed",
             Kind::Late { dies: false } => "statement late, connection lost",
@@ -172,7 +172,7 @@ impl Kind {
             | Kind::Cut(..)
             | Kind::Misfortune(_)
             | Kind::Slowness(_)
-            | Kind::Stranger
+            | Kind::UnknownClient
             | Kind::Echo(_)
             | Kind::Late { .. }
             | Kind::Twin(_)

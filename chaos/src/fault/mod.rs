@@ -5,11 +5,11 @@ pub mod kind;
 pub mod lost;
 pub mod nemesis;
 mod random;
-pub mod scene;
 pub mod schedule;
+pub mod situation;
 
 pub use kind::{Kind, Victim};
 pub use lost::Lost;
 pub use nemesis::Nemesis;
-pub use scene::Scene;
 pub use schedule::{Fault, Schedule, Trigger};
+pub use situation::Situation;

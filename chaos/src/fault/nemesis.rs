@@ -2,8 +2,8 @@
 
 use super::{
     kind::{Kind, Victim},
-    scene::Scene,
     schedule::{Fault, Trigger},
+    situation::Situation,
 };
 use crate::{
     bed::Bed,
@@ -37,7 +37,7 @@ pub struct Strike {
     /// Whether a grant was open then.
     pub in_grant: bool,
     /// Whether it befell the holder of that grant.
-    pub holder: bool,
+    pub on_migrating_node: bool,
 }
 
 struct Healing {
@@ -79,7 +79,7 @@ impl Nemesis {
     }
 
     /// Does what is due now. `begun` is when the rollout began.
-    pub fn act(&mut self, bed: &mut Bed, scene: &Scene, begun: u64) {
+    pub fn act(&mut self, bed: &mut Bed, situation: &Situation, begun: u64) {
         let now = bed.now.ms();
         let due: Vec<_> = {
             let (due, later) = std::mem::take(&mut self.healing).into_iter().partition(|h| h.at <= now);
@@ -93,10 +93,12 @@ impl Nemesis {
         for (number, fault) in self.waiting.iter().enumerate() {
             let (holds, delay) = match fault.trigger {
                 Trigger::After(ms) => (true, ms),
-                Trigger::InGrant(ms) => (scene.holder.is_some(), ms),
-                Trigger::On(kind, ms) => (scene.assigned.contains_key(&kind), ms),
-                Trigger::ByHand => (scene.by_hand.is_some(), 0),
-                Trigger::InRollback(kind) => (scene.restoring && scene.assigned.contains_key(&kind), 0),
+                Trigger::InGrant(ms) => (situation.migrating_node.is_some(), ms),
+                Trigger::On(kind, ms) => (situation.assigned.contains_key(&kind), ms),
+                Trigger::ByHand => (situation.by_hand.is_some(), 0),
+                Trigger::InRollback(kind) => {
+                    (situation.restoring && situation.assigned.contains_key(&kind), 0)
+                }
             };
             if holds {
                 let since = match fault.trigger {
@@ -114,7 +116,7 @@ impl Nemesis {
         for number in striking.into_iter().rev() {
             let fault = self.waiting.remove(number);
             self.armed = BTreeMap::new();
-            self.strike(bed, scene, fault);
+            self.strike(bed, situation, fault);
         }
     }
 
@@ -130,19 +132,25 @@ impl Nemesis {
         world.luck.slowness = 1;
         world.cut.clear();
         world.hold = None;
-        world.kick(|login| *login == Login::Stranger);
+        world.kick(|login| *login == Login::UnknownClient);
     }
 
-    fn strike(&mut self, bed: &mut Bed, scene: &Scene, fault: Fault) {
+    fn strike(&mut self, bed: &mut Bed, situation: &Situation, fault: Fault) {
         let now = bed.now.ms();
-        let who = find(bed, scene, fault.kind);
-        let holder = scene.holder.is_some() && who == scene.holder;
-        let in_grant = scene.holder.is_some();
-        let struck =
-            Strike { at: now, kind: fault.kind, who: who.clone(), lasts: fault.lasts, in_grant, holder };
+        let who = find(bed, situation, fault.kind);
+        let on_migrating_node = situation.migrating_node.is_some() && who == situation.migrating_node;
+        let in_grant = situation.migrating_node.is_some();
+        let struck = Strike {
+            at: now,
+            kind: fault.kind,
+            who: who.clone(),
+            lasts: fault.lasts,
+            in_grant,
+            on_migrating_node,
+        };
         self.strikes.push(struck);
         tracing::info!(now, kind = %fault.kind, who = ?who, lasts = fault.lasts, "strikes");
-        do_it(bed, scene, &fault, who.as_ref(), now + fault.lasts);
+        do_it(bed, situation, &fault, who.as_ref(), now + fault.lasts);
         self.healing.push(Healing { at: now + fault.lasts, kind: fault.kind, who });
     }
 
@@ -166,7 +174,7 @@ impl Nemesis {
             }
             (Kind::Misfortune(_), _) => bed.world.lock().luck.per_mille = 0,
             (Kind::Slowness(_), _) => bed.world.lock().luck.slowness = 1,
-            (Kind::Stranger, _) => bed.world.lock().kick(|login| *login == Login::Stranger),
+            (Kind::UnknownClient, _) => bed.world.lock().kick(|login| *login == Login::UnknownClient),
             (Kind::Echo(_), _) => bed.knobs.set_echo(0),
             // What is under way arrives in any case.
             (Kind::Late { .. }, _) => bed.world.lock().hold = None,
@@ -197,7 +205,7 @@ pub(super) fn ways(bed: &mut Bed, who: &MemberName, act: impl Fn(&mut Net, &Memb
     }
 }
 
-fn find(bed: &Bed, scene: &Scene, kind: Kind) -> Option<MemberName> {
+fn find(bed: &Bed, situation: &Situation, kind: Kind) -> Option<MemberName> {
     let victim = match kind {
         Kind::Loss(who, _)
         | Kind::Delay(who, _)
@@ -218,7 +226,7 @@ fn find(bed: &Bed, scene: &Scene, kind: Kind) -> Option<MemberName> {
         | Kind::Lost(who, _) => who,
         Kind::Misfortune(_)
         | Kind::Slowness(_)
-        | Kind::Stranger
+        | Kind::UnknownClient
         | Kind::Echo(_)
         | Kind::Late { .. }
         | Kind::Twin(_)
@@ -234,19 +242,23 @@ fn find(bed: &Bed, scene: &Scene, kind: Kind) -> Option<MemberName> {
             return None;
         }
     };
-    victim.find(bed, scene)
+    victim.find(bed, situation)
 }
 
 impl Victim {
     /// Who that is now.
-    pub fn find(self, bed: &Bed, scene: &Scene) -> Option<MemberName> {
+    pub fn find(self, bed: &Bed, situation: &Situation) -> Option<MemberName> {
         let first = || bed.names().next().cloned();
         match self {
-            Victim::Leader => scene.leader.clone().or_else(first),
-            Victim::Holder => scene.holder.clone().or_else(|| scene.leader.clone()).or_else(first),
-            Victim::Executor => scene.executor.clone().or_else(|| scene.leader.clone()).or_else(first),
-            Victim::Worker => scene.assigned.values().next().cloned().or_else(first),
-            Victim::ByHand => scene.by_hand.clone().or_else(first),
+            Victim::Leader => situation.leader.clone().or_else(first),
+            Victim::MigratingNode => {
+                situation.migrating_node.clone().or_else(|| situation.leader.clone()).or_else(first)
+            }
+            Victim::Executor => {
+                situation.executor.clone().or_else(|| situation.leader.clone()).or_else(first)
+            }
+            Victim::Worker => situation.assigned.values().next().cloned().or_else(first),
+            Victim::ByHand => situation.by_hand.clone().or_else(first),
             Victim::Number(number) => {
                 let count = bed.names().count();
                 bed.names().nth(number.checked_rem(count)?).cloned()
@@ -255,7 +267,7 @@ impl Victim {
     }
 }
 
-fn do_it(bed: &mut Bed, scene: &Scene, fault: &Fault, who: Option<&MemberName>, until: u64) {
+fn do_it(bed: &mut Bed, situation: &Situation, fault: &Fault, who: Option<&MemberName>, until: u64) {
     match (fault.kind, who) {
         (Kind::Loss(_, rate), Some(who)) => {
             ways(bed, who, |net, a, b| net.set_loss(a, b, f64::from(rate) / 1000.0));
@@ -285,11 +297,11 @@ fn do_it(bed: &mut Bed, scene: &Scene, fault: &Fault, who: Option<&MemberName>, 
         (Kind::Cut(_, thing), Some(who)) => cut(bed, who, thing),
         (Kind::Misfortune(per_mille), _) => bed.world.lock().luck.per_mille = per_mille,
         (Kind::Slowness(times), _) => bed.world.lock().luck.slowness = times,
-        (Kind::Stranger, _) => {
+        (Kind::UnknownClient, _) => {
             let mut world = bed.world.lock();
             let site = world.sites.keys().next().cloned();
             if let Some(site) = site {
-                world.log_in(&site, Login::Stranger);
+                world.log_in(&site, Login::UnknownClient);
             }
         }
         (Kind::Echo(per_mille), _) => bed.knobs.set_echo(per_mille),
@@ -302,7 +314,7 @@ fn do_it(bed: &mut Bed, scene: &Scene, fault: &Fault, who: Option<&MemberName>, 
         (Kind::Replay(_), Some(who)) => {
             bed.replay(who);
         }
-        (Kind::Person(Order::Retry(_)), _) => bed.people.order(Order::Retry(scene.failed.unwrap_or(1))),
+        (Kind::Person(Order::Retry(_)), _) => bed.people.order(Order::Retry(situation.failed.unwrap_or(1))),
         (Kind::Person(order), _) => bed.people.order(order),
         (Kind::Lost(_, lost), Some(who)) => lost.strike(bed, who),
         (Kind::Backup { written }, _) => bed.world.lock().spoil_backup(written),

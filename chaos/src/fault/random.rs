@@ -12,7 +12,7 @@ pub(super) fn pick<'a, T>(random: &mut StdRng, all: &'a [T]) -> &'a T {
 fn victim(random: &mut StdRng) -> Victim {
     match random.random_range(0..10) {
         0..3 => Victim::Leader,
-        3..6 => Victim::Holder,
+        3..6 => Victim::MigratingNode,
         6..8 => Victim::Executor,
         8 => Victim::Worker,
         _ => Victim::Number(random.random_range(0..4)),
@@ -27,9 +27,9 @@ pub(super) const EARLY: [ActionKind; 9] = [
     ActionKind::ProveNoWriters,
     ActionKind::Backup,
     ActionKind::ProveBackup,
-    ActionKind::ShutDoor,
-    ActionKind::MintCredential,
-    ActionKind::AdmitHolder,
+    ActionKind::LockOut,
+    ActionKind::CreateLogin,
+    ActionKind::AdmitMigration,
 ];
 
 /// What an offline rollout and its restore are made of; a fault that waits for another step would never strike.
@@ -40,12 +40,12 @@ const OFFLINE: [ActionKind; 18] = [
     ActionKind::ProveNoWriters,
     ActionKind::Backup,
     ActionKind::ProveBackup,
-    ActionKind::ShutDoor,
-    ActionKind::MintCredential,
-    ActionKind::AdmitHolder,
+    ActionKind::LockOut,
+    ActionKind::CreateLogin,
+    ActionKind::AdmitMigration,
     ActionKind::UpgradeDatabase,
     ActionKind::CloseGrant,
-    ActionKind::OpenDoor,
+    ActionKind::Unlock,
     ActionKind::SwitchRelease,
     ActionKind::StartService,
     ActionKind::Prove,
@@ -60,10 +60,10 @@ fn aimed(random: &mut StdRng, kind: Kind) -> Option<(Trigger, u64)> {
         Kind::Person(Order::Abort) if random.random_bool(0.8) => {
             Some((Trigger::On(*pick(random, &EARLY), random.random_range(0..200)), 0))
         }
-        Kind::Stranger => {
+        Kind::UnknownClient => {
             // The backup is taken behind the lockout, where nobody gets in.
             let at = match *pick(random, &EARLY) {
-                ActionKind::Backup | ActionKind::ProveBackup => ActionKind::ShutDoor,
+                ActionKind::Backup | ActionKind::ProveBackup => ActionKind::LockOut,
                 other => other,
             };
             Some((Trigger::On(at, random.random_range(0..100)), 1_500))
@@ -102,7 +102,7 @@ pub(super) fn lasts(random: &mut StdRng, lost: u64) -> u64 {
 
 /// What hurts most inside an open grant.
 pub(super) fn hard(random: &mut StdRng) -> Kind {
-    let who = if random.random_bool(0.6) { Victim::Holder } else { Victim::Executor };
+    let who = if random.random_bool(0.6) { Victim::MigratingNode } else { Victim::Executor };
     match random.random_range(0..8) {
         0..2 => Kind::Partition(who),
         2 => Kind::Kill(who),
@@ -133,7 +133,7 @@ fn kind(random: &mut StdRng) -> Kind {
         78..79 => Kind::Cut(who, Thing::Balancer),
         79..83 => Kind::Misfortune(*pick(random, &[100, 400])),
         83..85 => Kind::Slowness(random.random_range(2..5)),
-        85..89 => Kind::Stranger,
+        85..89 => Kind::UnknownClient,
         89..92 => Kind::Echo(500),
         92..94 => Kind::Replay(who),
         94 => Kind::Person(Order::Pause),

@@ -160,7 +160,7 @@ impl Schedule {
             }
         }
         if regrants {
-            faults.push(holder_lost(seed, lost));
+            faults.push(migrating_node_lost(seed, lost));
         }
         Self {
             shape,
@@ -181,7 +181,7 @@ impl Schedule {
 /// find its token stale.
 fn late(seed: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0x1a7e);
-    let acts = [ActionKind::ShutDoor, ActionKind::AdmitHolder, ActionKind::CloseGrant, ActionKind::OpenDoor];
+    let acts = [ActionKind::LockOut, ActionKind::AdmitMigration, ActionKind::CloseGrant, ActionKind::Unlock];
     let act = *pick(&mut random, &acts);
     let trigger = Trigger::On(act, 0);
     Fault {
@@ -192,10 +192,14 @@ fn late(seed: u64) -> Fault {
 }
 
 /// The grant's holder falls silent while its tool is at work.
-fn holder_lost(seed: u64, lost: u64) -> Fault {
+fn migrating_node_lost(seed: u64, lost: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0x2e9a);
     let trigger = Trigger::On(ActionKind::UpgradeDatabase, random.random_range(100..900));
-    let kinds = [Kind::Power(Victim::Holder), Kind::Suspend(Victim::Holder), Kind::Partition(Victim::Holder)];
+    let kinds = [
+        Kind::Power(Victim::MigratingNode),
+        Kind::Suspend(Victim::MigratingNode),
+        Kind::Partition(Victim::MigratingNode),
+    ];
     let kind = *pick(&mut random, &kinds);
     Fault { trigger, kind, lasts: lost + random.random_range(1_000..4_000) }
 }
@@ -205,23 +209,20 @@ fn failure(seed: u64, lost: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0xfa11);
     match seed % 4 {
         0 => cut_off(seed),
-        1 => holder_lost(seed, lost),
+        1 => migrating_node_lost(seed, lost),
         2 => Fault {
             trigger: Trigger::On(*pick(&mut random, &EARLY), 0),
             kind: Kind::Misfortune(500),
             lasts: 700,
         },
-        _ => {
-            Fault { trigger: Trigger::On(ActionKind::OpenDoor, 0), kind: Kind::Misfortune(500), lasts: 1_500 }
-        }
+        _ => Fault { trigger: Trigger::On(ActionKind::Unlock, 0), kind: Kind::Misfortune(500), lasts: 1_500 },
     }
 }
 
 /// All members are copied while the database is made ready; their copies wake up at once or when everything is over.
 fn twin(seed: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0x2222);
-    let acts =
-        [ActionKind::Backup, ActionKind::ShutDoor, ActionKind::MintCredential, ActionKind::AdmitHolder];
+    let acts = [ActionKind::Backup, ActionKind::LockOut, ActionKind::CreateLogin, ActionKind::AdmitMigration];
     let trigger = Trigger::On(*pick(&mut random, &acts), random.random_range(0..100));
     Fault {
         trigger,
@@ -234,21 +235,23 @@ fn twin(seed: u64) -> Fault {
 fn cut_off(seed: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0xc0ff);
     let trigger = Trigger::On(ActionKind::UpgradeDatabase, random.random_range(300..1_200));
-    Fault { trigger, kind: Kind::Power(Victim::Holder), lasts: random.random_range(500..4_000) }
+    Fault { trigger, kind: Kind::Power(Victim::MigratingNode), lasts: random.random_range(500..4_000) }
 }
 
 /// A failure that does not pass by itself: a member dies at some step, or the new release cannot start on one member or on any.
 fn lasting(seed: u64) -> Fault {
-    use ActionKind::{Backup, OpenDoor, Prove, StartService, StopService, SwitchRelease, UpgradeDatabase};
+    use ActionKind::{Backup, Prove, StartService, StopService, SwitchRelease, Unlock, UpgradeDatabase};
     let mut random = StdRng::seed_from_u64(seed ^ 0xa10e);
     // The witness is the first machine.
     let who = Victim::Number(random.random_range(1..4));
     let step = *pick(
         &mut random,
-        &[StopService, Backup, UpgradeDatabase, SwitchRelease, OpenDoor, StartService, Prove],
+        &[StopService, Backup, UpgradeDatabase, SwitchRelease, Unlock, StartService, Prove],
     );
     let (trigger, kind) = match seed % 6 {
-        0 => (Trigger::On(UpgradeDatabase, random.random_range(100..900)), Kind::Power(Victim::Holder)),
+        0 => {
+            (Trigger::On(UpgradeDatabase, random.random_range(100..900)), Kind::Power(Victim::MigratingNode))
+        }
         1 => (Trigger::After(0), Kind::CannotStart(None)),
         2 | 3 => (Trigger::After(0), Kind::CannotStart(Some(who))),
         _ => (Trigger::On(step, random.random_range(0..50)), Kind::Power(who)),
@@ -285,7 +288,7 @@ fn at_own_step(seed: u64, own: &[ActionKind], lost: u64) -> Fault {
 /// Somebody is lost while the grant is closed or the first start takes over, and again while it serves or is replaced.
 fn in_the_stay(seed: u64, lost: u64) -> [Fault; 2] {
     let mut random = StdRng::seed_from_u64(seed ^ 0x57a9);
-    let acts = [ActionKind::CloseGrant, ActionKind::OpenDoor, ActionKind::StartService, ActionKind::Prove];
+    let acts = [ActionKind::CloseGrant, ActionKind::Unlock, ActionKind::StartService, ActionKind::Prove];
     let first = if seed % LATE_EVERY == LATE_AT { late(seed) } else { at_own_step(seed, &acts, lost) };
     let trigger = Trigger::On(ActionKind::Admit, random.random_range(0..5_000));
     [first, Fault { trigger, kind: hard(&mut random), lasts: lasts(&mut random, lost) }]

@@ -4,7 +4,7 @@
 use super::{Acted, FakeHost, failure, given_back, proven};
 use crate::{
     plant::{self, Planted},
-    world::{Change, EffectId, Fact, LedgerState, Login, NEW, OLD, Thing, World},
+    world::{Change, EffectId, Fact, FencingState, Login, NEW, OLD, Thing, World},
 };
 use lockkeeper_agent::host::{Blocked, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -14,13 +14,13 @@ use lockkeeper_core::{
 };
 
 const OPEN: &str = "open";
-const SHUT: &str = "shut";
+const LOCKED_OUT: &str = "shut";
 
 /// How long the session list must stay empty before a holder counts as out: longer than a login takes.
 const EMPTY_SAMPLES: u32 = 3;
 
-fn door(world: &World) -> &'static str {
-    if world.database.open { OPEN } else { SHUT }
+fn lockout(world: &World) -> &'static str {
+    if world.database.open { OPEN } else { LOCKED_OUT }
 }
 
 /// Adds the number of rows written since the unlock.
@@ -43,18 +43,18 @@ pub(super) fn other_writes(world: &World) -> OtherWrites {
 }
 
 /// Takes a token into the ledger, or says why not. Equal tokens pass: all steps of a grant have one.
-pub(super) fn claim(world: &mut World, by: &EffectId, state: LedgerState) -> Result<(), Failure> {
+pub(super) fn claim(world: &mut World, by: &EffectId, state: FencingState) -> Result<(), Failure> {
     fresh(world, by)?;
-    world.database.ledger = Some((by.token, state));
-    world.note(None, Some(by), Fact::Ledger { token: by.token, state });
+    world.database.fencing_table = Some((by.token, state));
+    world.note(None, Some(by), Fact::FencingTable { token: by.token, state });
     Ok(())
 }
 
 /// Refuses a token below the ledger's.
 fn fresh(world: &mut World, by: &EffectId) -> Result<(), Failure> {
-    match world.database.ledger {
-        Some((highest, _)) if by.token < highest && !plant::is(Planted::LedgerTakesStale) => {
-            world.note(None, Some(by), Fact::LedgerRefused { token: by.token, highest });
+    match world.database.fencing_table {
+        Some((highest, _)) if by.token < highest && !plant::is(Planted::FencingTakesStale) => {
+            world.note(None, Some(by), Fact::FencingRefused { token: by.token, highest });
             Err(failure("SIM30", format!("token {} is below the ledger's {highest}", by.token)))
         }
         Some(_) | None => Ok(()),
@@ -92,7 +92,7 @@ impl FakeHost {
     pub(super) async fn look_no_writers(&self) -> Result<Precheck, Failure> {
         self.reach(Thing::Database).await?;
         let world = self.world();
-        if world.database.writers().any(|login| *login == Login::Stranger) {
+        if world.database.writers().any(|login| *login == Login::UnknownClient) {
             return Ok(Precheck::Blocked(Blocked {
                 code: "forgotten-node".into(),
                 text: "a session of somebody nobody knows".into(),
@@ -178,23 +178,25 @@ impl FakeHost {
         }
     }
 
-    pub(super) async fn look_shut(&self) -> Result<Precheck, Failure> {
+    pub(super) async fn check_lockout(&self) -> Result<Precheck, Failure> {
         self.reach(Thing::Database).await?;
         // Never "already done": the present state is captured in any case.
-        Ok(Precheck::Ready { captured: door(&self.world()).to_owned() })
+        Ok(Precheck::Ready { captured: lockout(&self.world()).to_owned() })
     }
 
-    pub(super) async fn shut_door(&self, by: &EffectId) -> Acted {
+    pub(super) async fn lock_out(&self, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(5..60)).await;
         let effect = by.clone();
         self.send(by, move |world| {
-            claim(world, &effect, LedgerState::Closed)?;
-            world.database.door = Some(effect.token);
+            claim(world, &effect, FencingState::Closed)?;
+            world.database.lockout = Some(effect.token);
             let was_open = std::mem::replace(&mut world.database.open, false);
-            let strangers = !plant::is(Planted::ShutLeavesStrangers);
-            world.kick(|login| matches!(login, Login::App(_)) || (strangers && *login == Login::Stranger));
-            world.note(None, Some(&effect), Fact::DoorShut);
+            let unknown_clients = !plant::is(Planted::LockoutLeavesClients);
+            world.kick(|login| {
+                matches!(login, Login::App(_)) || (unknown_clients && *login == Login::UnknownClient)
+            });
+            world.note(None, Some(&effect), Fact::LockedOut);
             Ok(was_open)
         })
         .await?;
@@ -202,23 +204,28 @@ impl FakeHost {
         Ok(())
     }
 
-    pub(super) async fn prove_shut(&self, step: &DatabaseAction, work: &Work) -> Result<Postcheck, Failure> {
+    pub(super) async fn verify_lockout(
+        &self,
+        step: &DatabaseAction,
+        work: &Work,
+    ) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let world = self.world();
         if world.database.open {
             return Ok(Postcheck::Refuted(failure("SIM33", "the door is open")));
         }
-        if world.database.door != Some(work.token) {
+        if world.database.lockout != Some(work.token) {
             return Ok(Postcheck::Refuted(failure("SIM33", "the fencing table does not show this lockout")));
         }
-        let counts = |login: &&Login| **login != Login::Stranger || !plant::is(Planted::ShutLeavesStrangers);
+        let counts =
+            |login: &&Login| **login != Login::UnknownClient || !plant::is(Planted::LockoutLeavesClients);
         Ok(match world.database.writers().filter(counts).count() {
-            0 => Postcheck::Proven(with_loss(&world, step, proven(SHUT))),
+            0 => Postcheck::Proven(with_loss(&world, step, proven(LOCKED_OUT))),
             some => Postcheck::NotYet(format!("{some} sessions")),
         })
     }
 
-    pub(super) async fn mint(&self, by: &EffectId) -> Acted {
+    pub(super) async fn create_login(&self, by: &EffectId) -> Acted {
         self.wait(self.chance(1..10)).await;
         self.land(by, |world, site| {
             let Some(s) = world.sites.get_mut(site) else { return false };
@@ -229,7 +236,7 @@ impl FakeHost {
         Ok(())
     }
 
-    pub(super) fn prove_minted(&self, step: &DatabaseAction, work: &Work) -> Postcheck {
+    pub(super) fn verify_login_created(&self, step: &DatabaseAction, work: &Work) -> Postcheck {
         let world = self.world();
         match world.sites.get(&self.me).and_then(|s| s.secrets.get(&work.token)) {
             None => Postcheck::Refuted(failure("SIM34", "there is no secret")),
@@ -241,11 +248,11 @@ impl FakeHost {
         }
     }
 
-    pub(super) async fn admit_holder(&self, step: &DatabaseAction, work: &Work, by: &EffectId) -> Acted {
+    pub(super) async fn admit_migration(&self, step: &DatabaseAction, work: &Work, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         let verifier = work.inputs.get(&StepValue::Verifier.of(&step.database)).cloned();
-        let holder = work.grants.get(&step.database).map(|(member, _)| member.clone());
-        let (Some(verifier), Some(holder)) = (verifier, holder) else {
+        let migrating_node = work.grants.get(&step.database).map(|(member, _)| member.clone());
+        let (Some(verifier), Some(migrating_node)) = (verifier, migrating_node) else {
             return Err(failure("SIM35", "nobody is to be admitted"));
         };
         self.wait(self.chance(5..60)).await;
@@ -255,9 +262,9 @@ impl FakeHost {
             if world.database.closed == Some(token) {
                 return Err(failure("SIM39", format!("grant {token} is closed")));
             }
-            claim(world, &effect, LedgerState::Open)?;
-            world.database.admitted = Some((holder.clone(), token, verifier));
-            world.note(None, Some(&effect), Fact::HolderAdmitted { token, holder });
+            claim(world, &effect, FencingState::Open)?;
+            world.database.admitted = Some((migrating_node.clone(), token, verifier));
+            world.note(None, Some(&effect), Fact::MigrationAdmitted { token, migrating_node });
             Ok(true)
         })
         .await?;
@@ -265,7 +272,7 @@ impl FakeHost {
         Ok(())
     }
 
-    pub(super) async fn prove_admitted_holder(&self, work: &Work) -> Result<Postcheck, Failure> {
+    pub(super) async fn verify_admitted_migration(&self, work: &Work) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         Ok(match &self.world().database.admitted {
             Some((_, token, _)) if *token == work.token => Postcheck::Proven(proven("it may come in")),
@@ -280,12 +287,12 @@ impl FakeHost {
         let effect = by.clone();
         self.send(by, move |world| {
             let by = &effect;
-            claim(world, by, LedgerState::Closed)?;
+            claim(world, by, FencingState::Closed)?;
             world.database.closed = Some(by.token);
-            if plant::is(Planted::CloseLowersLedger) {
+            if plant::is(Planted::CloseLowersToken) {
                 let token = Token { index: LogIndex(by.token.index.0 - 1), ..by.token };
-                world.database.ledger = Some((token, LedgerState::Closed));
-                world.note(None, Some(by), Fact::Ledger { token, state: LedgerState::Closed });
+                world.database.fencing_table = Some((token, FencingState::Closed));
+                world.note(None, Some(by), Fact::FencingTable { token, state: FencingState::Closed });
             }
             let was = world.database.admitted.take();
             if world.database.kept.is_some() || (stays && was.is_some()) {
@@ -300,7 +307,7 @@ impl FakeHost {
             }
             if let Some((_, token, _)) = &was {
                 let schema = world.database.schema;
-                world.note(None, Some(by), Fact::HolderOut { token: *token, schema });
+                world.note(None, Some(by), Fact::MigrationLockedOut { token: *token, schema });
             }
             Ok(was.is_some())
         })
@@ -308,18 +315,18 @@ impl FakeHost {
         let mut empty = 0;
         while empty < EMPTY_SAMPLES {
             self.wait(40).await;
-            let inside = self.holder_inside();
+            let inside = self.migration_connected();
             empty = if inside { 0 } else { empty + 1 };
         }
         Ok(())
     }
 
-    fn holder_inside(&self) -> bool {
-        let holder = |login: &Login| matches!(login, Login::Grant { .. });
+    fn migration_connected(&self) -> bool {
+        let migrating_node = |login: &Login| matches!(login, Login::Grant { .. });
         let world = self.world();
         !plant::is(Planted::CloseLeavesSessions)
             && world.database.kept.is_none()
-            && world.database.writers().any(holder)
+            && world.database.writers().any(migrating_node)
     }
 
     pub(super) async fn prove_closed(
@@ -330,17 +337,17 @@ impl FakeHost {
         self.reach(Thing::Database).await?;
         let world = self.world();
         if world.database.admitted.is_some()
-            || world.database.ledger != Some((work.token, LedgerState::Closed))
+            || world.database.fencing_table != Some((work.token, FencingState::Closed))
         {
             return Ok(Postcheck::Refuted(failure("SIM37", "the grant is not closed")));
         }
-        let holder = |login: &Login| matches!(login, Login::Grant { .. });
+        let migrating_node = |login: &Login| matches!(login, Login::Grant { .. });
         let kept = world.database.kept.is_some();
-        if !plant::is(Planted::CloseLeavesSessions) && !kept && world.database.writers().any(holder) {
+        if !plant::is(Planted::CloseLeavesSessions) && !kept && world.database.writers().any(migrating_node) {
             return Ok(Postcheck::NotYet("the holder has a session".into()));
         }
         let mut done = Done { evidence: "the holder is out".into(), ..Done::default() };
-        done.outputs.insert(StepValue::Judge.of(&step.database), world.database.schema.to_string());
+        done.outputs.insert(StepValue::SchemaFound.of(&step.database), world.database.schema.to_string());
         done.outputs.extend([other_writes(&world).output(&step.database)]);
         if kept && !plant::is(Planted::StayUntold) {
             done.outputs.insert(StepValue::StayLogin.of(&step.database), format!("lk-{}", work.token));
@@ -350,30 +357,31 @@ impl FakeHost {
 
     pub(super) async fn look_open(&self, work: &Work) -> Result<Precheck, Failure> {
         self.reach(Thing::Database).await?;
-        let present = door(&self.world());
+        let present = lockout(&self.world());
         let wanted = work.captured.as_deref().unwrap_or(OPEN);
         // A door found open is not enough: the ledger must have seen this token, or a late act may still shut it.
-        let shown = self.world().database.ledger.as_ref().is_some_and(|(highest, _)| *highest == work.token);
+        let shown =
+            self.world().database.fencing_table.as_ref().is_some_and(|(highest, _)| *highest == work.token);
         if present == wanted && (shown || wanted != OPEN) {
             return Ok(Precheck::AlreadyDone(given_back(work, present)));
         }
         Ok(Precheck::Ready { captured: present.to_owned() })
     }
 
-    pub(super) async fn open_door(&self, by: &EffectId) -> Acted {
+    pub(super) async fn unlock(&self, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(5..60)).await;
         let effect = by.clone();
         self.send(by, move |world| {
-            claim(world, &effect, LedgerState::Closed)?;
-            world.database.door = Some(effect.token);
+            claim(world, &effect, FencingState::Closed)?;
+            world.database.lockout = Some(effect.token);
             // Said again, it is no second opening: what was written since the first one counts.
-            let was_shut = !std::mem::replace(&mut world.database.open, true);
-            if was_shut {
+            let was_locked_out = !std::mem::replace(&mut world.database.open, true);
+            if was_locked_out {
                 world.database.opened = Some(world.database.rows);
             }
-            world.note(None, Some(&effect), Fact::DoorOpened);
-            Ok(was_shut)
+            world.note(None, Some(&effect), Fact::Unlocked);
+            Ok(was_locked_out)
         })
         .await?;
         self.wait(self.chance(1..20)).await;
@@ -386,7 +394,7 @@ impl FakeHost {
         if plant::is(Planted::BaselineLate) {
             world.database.opened = Some(world.database.rows);
         }
-        let present = door(&world);
+        let present = lockout(&world);
         if present == work.captured.as_deref().unwrap_or(OPEN) {
             Ok(Postcheck::Proven(given_back(work, present)))
         } else {

@@ -132,7 +132,7 @@ impl FakeHost {
             Action::StopService(step) => Ok(self.look_stopped(step, work)),
             Action::StartService(step) => Ok(self.look_started(step, work)),
             Action::Prove(step) => Ok(self.look_done_by_hand(step)),
-            Action::JudgeSchema(_) | Action::Run(_) | Action::CopyFiles(_) | Action::CleanUp(_) => {
+            Action::CheckSchema(_) | Action::Run(_) | Action::CopyFiles(_) | Action::CleanUp(_) => {
                 Ok(Precheck::Ready { captured: String::new() })
             }
             Action::Drain(step) => self.look_drained(step, work).await,
@@ -144,11 +144,11 @@ impl FakeHost {
             Action::ProveNoWriters(_) => self.look_no_writers().await,
             Action::Backup(_)
             | Action::ProveBackup(_)
-            | Action::MintCredential(_)
-            | Action::AdmitHolder(_)
+            | Action::CreateLogin(_)
+            | Action::AdmitMigration(_)
             | Action::CloseGrant(_) => Ok(Precheck::Ready { captured: String::new() }),
-            Action::ShutDoor(_) => self.look_shut().await,
-            Action::OpenDoor(_) => self.look_open(work).await,
+            Action::LockOut(_) => self.check_lockout().await,
+            Action::Unlock(_) => self.look_open(work).await,
             Action::RestoreDatabase(step) => self.look_restored(step, work).await,
             Action::UpgradeDatabase(step) => self.look_upgraded(step, work).await,
         }
@@ -162,7 +162,7 @@ impl FakeHost {
             Action::StopService(step) => self.stop(step, &by).await,
             Action::StartService(step) => self.start(step, &by).await,
             Action::Prove(step) => self.probe(step, &by).await,
-            Action::Run(_) | Action::JudgeSchema(_) | Action::CopyFiles(_) | Action::CleanUp(_) => Ok(()),
+            Action::Run(_) | Action::CheckSchema(_) | Action::CopyFiles(_) | Action::CleanUp(_) => Ok(()),
             Action::Drain(step) => self.drain(step, &by).await,
             Action::Admit(step) => self.admit(step, work, &by).await,
             Action::MaintenanceOn(_) => self.answer(Admin::Ready, &by).await,
@@ -173,12 +173,12 @@ impl FakeHost {
             Action::ProveNoWriters(_) => self.prove_no_writers(&by).await,
             Action::Backup(step) => self.back_up(step, &by).await,
             Action::ProveBackup(step) => self.prove_backup(step, &by).await,
-            Action::ShutDoor(_) => self.shut_door(&by).await,
-            Action::MintCredential(_) => self.mint(&by).await,
-            Action::AdmitHolder(step) => self.admit_holder(step, work, &by).await,
+            Action::LockOut(_) => self.lock_out(&by).await,
+            Action::CreateLogin(_) => self.create_login(&by).await,
+            Action::AdmitMigration(step) => self.admit_migration(step, work, &by).await,
             Action::CloseGrant(step) if stay::is_kept(step, work) => self.drop_kept_login(&by).await,
             Action::CloseGrant(step) => self.close_grant(stay::runs_on(step, work), &by).await,
-            Action::OpenDoor(_) => self.open_door(&by).await,
+            Action::Unlock(_) => self.unlock(&by).await,
             Action::RestoreDatabase(step) => self.restore(step, work, &by).await,
             Action::UpgradeDatabase(step) => self.upgrade(step, &by, started).await,
         }
@@ -195,7 +195,7 @@ impl FakeHost {
             Action::Run(_) | Action::CopyFiles(_) | Action::CleanUp(_) => {
                 Ok(Postcheck::Proven(proven("ran")))
             }
-            Action::JudgeSchema(step) => self.schema_judged(step).await,
+            Action::CheckSchema(step) => self.schema_checked(step).await,
             Action::Drain(step) => self.prove_drained(step).await,
             Action::Admit(step) => self.prove_admitted(step, work).await,
             Action::MaintenanceOn(_) => self.prove_answer(Admin::Ready, work).await,
@@ -206,12 +206,12 @@ impl FakeHost {
             Action::ProveNoWriters(step) => self.no_writers_proven(step).await,
             Action::Backup(step) => Ok(self.backup_taken(step)),
             Action::ProveBackup(step) => Ok(self.backup_proven(step)),
-            Action::ShutDoor(step) => self.prove_shut(step, work).await,
-            Action::MintCredential(step) => Ok(self.prove_minted(step, work)),
-            Action::AdmitHolder(_) => self.prove_admitted_holder(work).await,
+            Action::LockOut(step) => self.verify_lockout(step, work).await,
+            Action::CreateLogin(step) => Ok(self.verify_login_created(step, work)),
+            Action::AdmitMigration(_) => self.verify_admitted_migration(work).await,
             Action::CloseGrant(step) if stay::is_kept(step, work) => self.prove_login_dropped().await,
             Action::CloseGrant(step) => self.prove_closed(step, work).await,
-            Action::OpenDoor(_) => self.prove_open(work).await,
+            Action::Unlock(_) => self.prove_open(work).await,
             Action::RestoreDatabase(step) => self.prove_restored(step, work).await,
             Action::UpgradeDatabase(step) => self.prove_upgraded(step, work).await,
         }
@@ -278,14 +278,14 @@ fn target(work: &Work, me: &MemberName) -> Target {
         Action::ProveNoWriters(step)
         | Action::Backup(step)
         | Action::ProveBackup(step)
-        | Action::ShutDoor(step)
-        | Action::MintCredential(step)
-        | Action::AdmitHolder(step)
+        | Action::LockOut(step)
+        | Action::CreateLogin(step)
+        | Action::AdmitMigration(step)
         | Action::CloseGrant(step)
-        | Action::OpenDoor(step)
+        | Action::Unlock(step)
         | Action::RestoreDatabase(step) => Target::Database(step.database.clone()),
         Action::UpgradeDatabase(step) => Target::Database(step.database.clone()),
-        Action::JudgeSchema(step) => Target::Database(step.database.clone()),
+        Action::CheckSchema(step) => Target::Database(step.database.clone()),
         Action::CopyFiles(step) => Target::Database(step.database.clone()),
         // A command does not say for whom it is run. One that would go on serving is the try of a release, once for all.
         Action::Run(run) if run.until.is_some() => setting::database(me),

@@ -15,7 +15,7 @@ const CHANGED: &str = "the primary has changed";
 
 /// The database to which the adapter connects for this step.
 fn database(work: &Work) -> Option<&DatabaseName> {
-    let connects = !matches!(work.action, Action::MintCredential(_));
+    let connects = !matches!(work.action, Action::CreateLogin(_));
     work.action.on_database().filter(|_| connects).map(|action| &action.database)
 }
 
@@ -39,7 +39,7 @@ impl FakeHost {
             position: replicas.position() as u64,
             standbys: standbys.collect(),
             fence: Fence {
-                door: database.door,
+                lockout: database.lockout,
                 locked: !database.open,
                 attempt: open.max(database.closed),
                 ended: database.closed,
@@ -65,7 +65,7 @@ impl FakeHost {
 
     fn with_position(&self, work: &Work, mut done: Done) -> Done {
         if let Some(database) = database(work)
-            && !matches!(work.action, Action::AdmitHolder(_) | Action::Backup(_))
+            && !matches!(work.action, Action::AdmitMigration(_) | Action::Backup(_))
             && let Some(text) = self.observe_replication().and_then(|seen| serde_json::to_string(&seen).ok())
         {
             done.outputs.insert(StepValue::Replication.of(database), text);

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     plant::{self, Planted},
-    world::{EARLIER, EffectId, Fact, LedgerState, OLD, Part, Thing, World},
+    world::{EARLIER, EffectId, Fact, FencingState, OLD, Part, Thing, World},
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -59,14 +59,14 @@ impl FakeHost {
                 {
                     Err(failure(WRITTEN_SINCE_BACKUP, "a job has written"))
                 }
-                Some(rows) => claim(world, by, LedgerState::Closed).map(|()| {
+                Some(rows) => claim(world, by, FencingState::Closed).map(|()| {
                     let again = world.database.restored == Some(by.token);
                     if !again {
                         world.database.rows = rows;
                         world.database.written_while_locked = 0;
                         world.database.schema = OLD.1;
                         world.database.incomplete = false;
-                        world.database.door = Some(by.token);
+                        world.database.lockout = Some(by.token);
                         world.database.restored = Some(by.token);
                         world.note(None, Some(by), Fact::Restored { set: step.set.clone(), rows });
                         parts(world, &step.set, by);
@@ -93,7 +93,8 @@ impl FakeHost {
     /// With what the schema reads now.
     fn set_is_live(&self, step: &DatabaseAction) -> Done {
         let mut done = proven(format!("{} is live", step.set));
-        done.outputs.insert(StepValue::Judge.of(&step.database), self.world().database.schema.to_string());
+        done.outputs
+            .insert(StepValue::SchemaFound.of(&step.database), self.world().database.schema.to_string());
         done
     }
 }

@@ -15,8 +15,8 @@ const OWN: [ActionKind; 6] = [
     ActionKind::SwitchRelease,
     ActionKind::StopService,
     ActionKind::Prove,
-    ActionKind::JudgeSchema,
-    ActionKind::MintCredential,
+    ActionKind::CheckSchema,
+    ActionKind::CreateLogin,
 ];
 
 impl FakeHost {

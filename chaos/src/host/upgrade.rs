@@ -8,7 +8,7 @@ use crate::{
 use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Unit, Work};
 use lockkeeper_core::plan::{
     StepValue,
-    action::{JudgeSchema, UpgradeDatabase},
+    action::{CheckSchema, UpgradeDatabase},
 };
 
 fn name(by: &EffectId) -> String {
@@ -76,7 +76,7 @@ impl FakeHost {
         }
     }
 
-    pub(super) async fn schema_judged(&self, step: &JudgeSchema) -> Result<Postcheck, Failure> {
+    pub(super) async fn schema_checked(&self, step: &CheckSchema) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let schema = self.world().database.schema.to_string();
         if schema == step.schema.after {

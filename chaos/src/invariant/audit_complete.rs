@@ -108,7 +108,7 @@ impl AuditComplete {
         }
     }
 
-    fn judge(&self, by: &EffectId, site: &str) -> Result<(), Broken> {
+    fn check_effect(&self, by: &EffectId, site: &str) -> Result<(), Broken> {
         let attempts = self.assigned.get(&(by.rollout.to_string(), by.step.to_string()));
         let number = usize::try_from(by.attempt.0).unwrap_or(usize::MAX);
         let to = attempts.and_then(|attempts| attempts.get(number.checked_sub(1)?));
@@ -141,7 +141,7 @@ impl Invariant for AuditComplete {
         }
         for line in case.lines {
             if let (Some(by), Some(site), Fact::Effect { .. }) = (&line.by, &line.site, &line.fact) {
-                self.judge(by, site.as_str())?;
+                self.check_effect(by, site.as_str())?;
             }
         }
         Ok(())

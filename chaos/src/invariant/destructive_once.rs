@@ -40,7 +40,7 @@ impl Invariant for DestructiveOnce {
                 Fact::Restored { .. } => self.restored = true,
                 // What is unlocked next is the migrated database, not the restored one.
                 Fact::UpgradeBegan { .. } => self.restored = false,
-                Fact::DoorOpened => self.opened_since = self.restored,
+                Fact::Unlocked => self.opened_since = self.restored,
                 _ => {}
             }
         }

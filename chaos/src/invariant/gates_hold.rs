@@ -84,10 +84,10 @@ impl GatesHold {
 
     fn check_begun(&self, by: &EffectId) -> Result<(), Broken> {
         // Shutting a holder out, and taking out again who was let in too early, wait for nobody.
-        let shuts = by.kind == ActionKind::CloseGrant
+        let locks_out = by.kind == ActionKind::CloseGrant
             || (by.kind == ActionKind::Drain && self.done.contains(&by.step));
         match self.halted {
-            Some(halted) if !shuts && self.attempts.handed(by) > Some(halted) => {
+            Some(halted) if !locks_out && self.attempts.handed(by) > Some(halted) => {
                 Err(Broken::Passed { by: by.clone(), halted })
             }
             Some(_) | None => Ok(()),

@@ -173,8 +173,7 @@ pub fn is_late_stop(by: &EffectId) -> bool {
 /// Whether an agent repeats an effect that a failover has undone. Nobody hands that out, and it keeps its original token.
 /// `survives_failover` checks that there was such an effect, and `token_monotone` that it overtakes no later one.
 pub fn is_repair(by: &EffectId) -> bool {
-    by.attempt.0 == 0
-        && matches!(by.kind, ActionKind::ShutDoor | ActionKind::CloseGrant | ActionKind::OpenDoor)
+    by.attempt.0 == 0 && matches!(by.kind, ActionKind::LockOut | ActionKind::CloseGrant | ActionKind::Unlock)
 }
 
 /// When attempts were handed out, by the log, and began, by the outside.

@@ -8,15 +8,16 @@ mod abort_is_final;
 mod audit_complete;
 mod backup_before;
 mod capacity_floor;
+mod changes_reverted;
 mod destructive_once;
-mod door_shut;
 mod drained_before_stop;
 mod gates_hold;
-mod halt_keeps_shut;
+mod halt_keeps_lockout;
 mod history;
 mod hop_limit;
+mod locked_out;
 mod no_double_vote;
-mod no_silent_way_back;
+mod no_silent_rollback;
 mod no_write_lost;
 mod nobody_forgotten;
 mod one_executor;
@@ -24,7 +25,6 @@ mod one_group;
 mod one_set;
 mod one_upgrader;
 mod only_approved;
-mod owed_settled;
 mod proven_before_admit;
 mod replication_off;
 mod same_log_same_state;
@@ -38,7 +38,7 @@ mod survives_failover;
 mod token_monotone;
 mod version_match;
 
-pub use owed_settled::Dump;
+pub use changes_reverted::Dump;
 
 use crate::{
     people::{Outcome, Wish},
@@ -86,28 +86,27 @@ impl Case<'_> {
 
 /// The invariants' names, as in the project's list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
-#[allow(missing_docs, reason = "each is described in the file of the same name")]
 #[strum(serialize_all = "snake_case")]
 pub enum Name {
     OneUpgrader,
     TokenMonotone,
     SchemaForward,
     #[strum(serialize = "door_shut")]
-    DoorShut,
+    LockedOut,
     BackupBefore,
     DrainedBeforeStop,
     ProvenBeforeAdmit,
     SerialStart,
     OnlyApproved,
     #[strum(serialize = "owed_settled")]
-    OwedSettled,
+    ChangesReverted,
     OneExecutor,
     #[strum(serialize = "halt_keeps_shut")]
-    HaltKeepsShut,
+    HaltKeepsLockout,
     AbortIsFinal,
     VersionMatch,
     #[strum(serialize = "no_silent_way_back")]
-    NoSilentWayBack,
+    NoSilentRollback,
     NoWriteLost,
     SuccessIsProven,
     GatesHold,
@@ -178,18 +177,18 @@ impl Default for Invariants {
             Box::<one_upgrader::OneUpgrader>::default(),
             Box::<token_monotone::TokenMonotone>::default(),
             Box::<schema_forward::SchemaForward>::default(),
-            Box::<door_shut::DoorShut>::default(),
+            Box::<locked_out::LockedOut>::default(),
             Box::<backup_before::BackupBefore>::default(),
             Box::<drained_before_stop::DrainedBeforeStop>::default(),
             Box::<proven_before_admit::ProvenBeforeAdmit>::default(),
             Box::<serial_start::SerialStart>::default(),
             Box::<only_approved::OnlyApproved>::default(),
-            Box::<owed_settled::OwedSettled>::default(),
+            Box::<changes_reverted::ChangesReverted>::default(),
             Box::<one_executor::OneExecutor>::default(),
-            Box::<halt_keeps_shut::HaltKeepsShut>::default(),
+            Box::<halt_keeps_lockout::HaltKeepsLockout>::default(),
             Box::<abort_is_final::AbortIsFinal>::default(),
             Box::<version_match::VersionMatch>::default(),
-            Box::<no_silent_way_back::NoSilentWayBack>::default(),
+            Box::<no_silent_rollback::NoSilentRollback>::default(),
             Box::<no_write_lost::NoWriteLost>::default(),
             Box::<success_is_proven::SuccessIsProven>::default(),
             Box::<gates_hold::GatesHold>::default(),

@@ -52,7 +52,7 @@ impl Books {
         let just_emptied = std::mem::take(&mut self.just_emptied);
         match (&line.fact, &line.site) {
             // The lockout ends every session, so a database that it emptied shows nothing.
-            (Fact::DoorShut, _) if just_emptied => self.empty = false,
+            (Fact::LockedOut, _) if just_emptied => self.empty = false,
             (Fact::Connected { who }, _) => *self.inside.entry(who.clone()).or_insert(0) += 1,
             (Fact::Disconnected { who }, _) => {
                 let left = self.inside.remove(who).unwrap_or_default().saturating_sub(1);

@@ -33,7 +33,7 @@ pub struct OneExecutor {
 /// The target, if it is shared and the step is not the holder's own.
 fn worked(by: &EffectId) -> Option<String> {
     match by.kind {
-        ActionKind::MintCredential | ActionKind::UpgradeDatabase => None,
+        ActionKind::CreateLogin | ActionKind::UpgradeDatabase => None,
         _ => by.target.shared().map(|target| target.to_string()),
     }
 }

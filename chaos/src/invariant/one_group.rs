@@ -11,10 +11,10 @@ use lockkeeper_core::ids::{MemberName, Token};
 
 #[derive(Debug, thiserror::Error)]
 enum Broken {
-    #[error("{holder} is let in under {token} while the holder of another group may come in")]
-    Ours { holder: MemberName, token: Token },
-    #[error("another group lets its holder in while {holder} may come in under {token}")]
-    Theirs { holder: MemberName, token: Token },
+    #[error("{migrating_node} is let in under {token} while the holder of another group may come in")]
+    Ours { migrating_node: MemberName, token: Token },
+    #[error("another group lets its holder in while {migrating_node} may come in under {token}")]
+    Theirs { migrating_node: MemberName, token: Token },
 }
 
 #[derive(Default)]
@@ -31,17 +31,19 @@ impl Invariant for OneGroup {
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         for line in case.lines {
             match &line.fact {
-                Fact::HolderAdmitted { token, holder } => {
-                    self.ours = Some((holder.clone(), *token));
+                Fact::MigrationAdmitted { token, migrating_node } => {
+                    self.ours = Some((migrating_node.clone(), *token));
                     if self.theirs {
-                        return Err(Broken::Ours { holder: holder.clone(), token: *token }.into());
+                        return Err(
+                            Broken::Ours { migrating_node: migrating_node.clone(), token: *token }.into()
+                        );
                     }
                 }
-                Fact::HolderOut { .. } => self.ours = None,
+                Fact::MigrationLockedOut { .. } => self.ours = None,
                 Fact::TwinAdmitted => {
                     self.theirs = true;
-                    if let Some((holder, token)) = self.ours.clone() {
-                        return Err(Broken::Theirs { holder, token }.into());
+                    if let Some((migrating_node, token)) = self.ours.clone() {
+                        return Err(Broken::Theirs { migrating_node, token }.into());
                     }
                 }
                 Fact::TwinOut => self.theirs = false,

@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, thiserror::Error)]
 enum Broken {
-    #[error("{holder} begins under {token} while {other} is upgrading")]
-    Beside { holder: MemberName, token: Token, other: Token },
-    #[error("{holder} begins a second time under {token}")]
-    Again { holder: MemberName, token: Token },
-    #[error("{holder} begins under {token} although the database is upgraded")]
-    AfterSuccess { holder: MemberName, token: Token },
+    #[error("{migrating_node} begins under {token} while {other} is upgrading")]
+    Beside { migrating_node: MemberName, token: Token, other: Token },
+    #[error("{migrating_node} begins a second time under {token}")]
+    Again { migrating_node: MemberName, token: Token },
+    #[error("{migrating_node} begins under {token} although the database is upgraded")]
+    AfterSuccess { migrating_node: MemberName, token: Token },
 }
 
 #[derive(Default)]
@@ -35,16 +35,16 @@ impl Invariant for OneUpgrader {
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         for line in case.lines {
             match &line.fact {
-                Fact::UpgradeBegan { token, holder } => {
-                    let (holder, token) = (holder.clone(), *token);
+                Fact::UpgradeBegan { token, migrating_node } => {
+                    let (migrating_node, token) = (migrating_node.clone(), *token);
                     if let Some(other) = self.running.replace(token) {
-                        return Err(Broken::Beside { holder, token, other }.into());
+                        return Err(Broken::Beside { migrating_node, token, other }.into());
                     }
                     if !self.begun.insert(token) {
-                        return Err(Broken::Again { holder, token }.into());
+                        return Err(Broken::Again { migrating_node, token }.into());
                     }
                     if self.succeeded {
-                        return Err(Broken::AfterSuccess { holder, token }.into());
+                        return Err(Broken::AfterSuccess { migrating_node, token }.into());
                     }
                 }
                 Fact::UpgradeEnded { token, well, .. } if self.running == Some(*token) => {
@@ -53,7 +53,9 @@ impl Invariant for OneUpgrader {
                 }
                 Fact::FailedOver { schema, .. } => self.succeeded &= *schema == crate::world::NEW.1,
                 Fact::Restored { .. } => self.succeeded = false,
-                Fact::Disconnected { who: Principal::Holder(_, token) } if self.running == Some(*token) => {
+                Fact::Disconnected { who: Principal::Migration(_, token) }
+                    if self.running == Some(*token) =>
+                {
                     self.running = None;
                 }
                 _ => {}

@@ -61,9 +61,9 @@ impl Invariant for OnlyApproved {
         }
         if case.over.is_some()
             && let Some((_, known)) = case.approved
-            && let Some(stranger) = self.rollouts.iter().find(|rollout| !known.contains_key(rollout))
+            && let Some(unapproved) = self.rollouts.iter().find(|rollout| !known.contains_key(rollout))
         {
-            return Err(Broken::Unknown(*stranger).into());
+            return Err(Broken::Unknown(*unapproved).into());
         }
         Ok(())
     }

@@ -76,17 +76,17 @@ impl SuccessIsProven {
             Action::ProveNoWriters(_) => database.sessions.is_empty(),
             Action::Backup(backup) => database.sets.contains_key(&backup.set),
             Action::ProveBackup(backup) => database.proven.contains(&backup.set),
-            Action::ShutDoor(_) => !database.open,
-            Action::OpenDoor(_) => database.open,
-            Action::AdmitHolder(_) => database.admitted.is_some(),
+            Action::LockOut(_) => !database.open,
+            Action::Unlock(_) => database.open,
+            Action::AdmitMigration(_) => database.admitted.is_some(),
             Action::CloseGrant(_) => {
                 let inside = database.writers().any(|login| matches!(login, Login::Grant { .. }));
                 let may_stay = database.kept.is_some() && !step.ends_stay;
                 database.admitted.is_none() && (may_stay || (database.kept.is_none() && !inside))
             }
-            Action::UpgradeDatabase(_) | Action::JudgeSchema(_) => database.schema == NEW.1,
+            Action::UpgradeDatabase(_) | Action::CheckSchema(_) => database.schema == NEW.1,
             Action::RestoreDatabase(_) => database.restored.is_some() && database.schema == OLD.1,
-            Action::MintCredential(_) => world.sites.values().any(|site| !site.secrets.is_empty()),
+            Action::CreateLogin(_) => world.sites.values().any(|site| !site.secrets.is_empty()),
             Action::ChangeSetting(set) if step.target.shared().is_none() => {
                 own(&|site| site.setting(set.name.as_str()) == set.value)
             }
@@ -136,12 +136,12 @@ impl SuccessIsProven {
                     return Err(Broken::Dead(dead.clone()));
                 }
                 // An upgrade whose holder was lost, or that a person recorded, is done by what the schema says.
-                let judged = |step: &Step| {
+                let checked = |step: &Step| {
                     step.action.kind() == ActionKind::UpgradeDatabase && self.holds(step, world)
                 };
                 // That no first start is left in the end is `owed_settled`'s.
                 let mut asked = plan.steps.iter().filter(|step| !self.is_spared(step) && !step.ends_stay);
-                let open = asked.find(|step| !self.done.contains(&step.id) && !judged(step));
+                let open = asked.find(|step| !self.done.contains(&step.id) && !checked(step));
                 if let Some(step) = open {
                     return Err(Broken::Rollout(step.id));
                 }

@@ -77,7 +77,7 @@ impl SurvivesFailover {
                 }
                 self.begun.insert((by.step, by.token));
             }
-            (Fact::DoorShut, _) => {
+            (Fact::LockedOut, _) => {
                 self.unsaved += self.lifted.take().map_or(0, |rows| primary.rows.saturating_sub(rows));
             }
             (Fact::BackupTaken { .. } | Fact::Restored { .. }, _) if self.lifted.is_some() => {
@@ -90,8 +90,8 @@ impl SurvivesFailover {
             (Fact::UpgradeBegan { .. }, _) => {
                 on_standbys(world, "a migration begins", "the lockout", |standby| !standby.open)?;
             }
-            (Fact::DoorOpened, _) if primary.incomplete => return Err(Broken::Incomplete),
-            (Fact::DoorOpened, _) => {
+            (Fact::Unlocked, _) if primary.incomplete => return Err(Broken::Incomplete),
+            (Fact::Unlocked, _) => {
                 let when = "the database is unlocked";
                 on_standbys(world, when, "the restore", |standby| standby.restored == primary.restored)?;
                 on_standbys(world, when, "the migration", |standby| {

@@ -6,7 +6,7 @@ mod left_out;
 use super::*;
 use crate::{
     watch::Seen,
-    world::{Admin, EffectId, Fact, LADDER, LedgerState, Line, NEW, OLD, Part, Principal, Tool, World},
+    world::{Admin, EffectId, Fact, FencingState, LADDER, Line, NEW, OLD, Part, Principal, Tool, World},
 };
 use lockkeeper_core::{
     ids::{Attempt, Generation, LogIndex, MemberName, StepId, Token},
@@ -51,7 +51,7 @@ fn nothing_is_broken_by_nothing() {
 
 #[test]
 fn two_upgrades_at_once_are_seen() {
-    let begin = |n: u64| line("n1", Fact::UpgradeBegan { token: token(n), holder: member("n1") });
+    let begin = |n: u64| line("n1", Fact::UpgradeBegan { token: token(n), migrating_node: member("n1") });
     let end = |n: u64, well| line("n1", Fact::UpgradeEnded { token: token(n), well, schema: 26 });
     let mut proven = world();
     proven.database.sets.insert("s".into(), proven.database.rows);
@@ -68,7 +68,7 @@ fn replication_during_an_upgrade_and_between_versions_is_seen() {
     let mut world = world();
     world.database.sets.insert("s".into(), world.database.rows);
     world.database.proven.insert("s".into());
-    let begin = line("n1", Fact::UpgradeBegan { token: token(5), holder: member("n1") });
+    let begin = line("n1", Fact::UpgradeBegan { token: token(5), migrating_node: member("n1") });
     assert!(broken_in(&world, std::slice::from_ref(&begin)).is_empty());
     world.database.replication = "on".into();
     assert_eq!(broken_in(&world, &[begin]), [Name::ReplicationOff]);
@@ -76,22 +76,23 @@ fn replication_during_an_upgrade_and_between_versions_is_seen() {
 
 #[test]
 fn a_falling_token_and_a_late_write_are_seen() {
-    let ledger = |n: u64| line("db1", Fact::Ledger { token: token(n), state: LedgerState::Open });
-    assert_eq!(broken(&[ledger(7), ledger(6)]), [Name::TokenMonotone]);
+    let fencing_table =
+        |n: u64| line("db1", Fact::FencingTable { token: token(n), state: FencingState::Open });
+    assert_eq!(broken(&[fencing_table(7), fencing_table(6)]), [Name::TokenMonotone]);
     assert_eq!(
-        broken(&[ledger(7), line("n1", Fact::UpgradeWrote { token: token(6) })]),
+        broken(&[fencing_table(7), line("n1", Fact::UpgradeWrote { token: token(6) })]),
         [Name::TokenMonotone]
     );
-    assert!(broken(&[ledger(7), line("n1", Fact::UpgradeWrote { token: token(7) })]).is_empty());
+    assert!(broken(&[fencing_table(7), line("n1", Fact::UpgradeWrote { token: token(7) })]).is_empty());
 }
 
 #[test]
-fn an_open_door_and_a_stranger_inside_are_seen() {
+fn an_unlocked_database_and_an_unknown_client_inside_are_seen() {
     let mut open = world();
     open.database.admitted = Some((member("n1"), token(5), "v".into()));
-    assert_eq!(broken_in(&open, &[]), [Name::DoorShut]);
+    assert_eq!(broken_in(&open, &[]), [Name::LockedOut]);
     open.database.open = false;
-    assert_eq!(broken_in(&open, &[]), [Name::DoorShut], "the members' own sessions are still there");
+    assert_eq!(broken_in(&open, &[]), [Name::LockedOut], "the members' own sessions are still there");
     open.database.sessions.clear();
     assert!(broken_in(&open, &[]).is_empty());
 }
@@ -144,24 +145,24 @@ fn what_is_not_given_back_is_seen() {
     invariants.look(&look(&after, None));
     assert_eq!(invariants.broken().count(), 0, "it is not over yet");
     invariants.look(&look(&after, Some(&Outcome::Aborted)));
-    assert_eq!(invariants.broken().map(|v| v.name).collect::<Vec<_>>(), [Name::OwedSettled]);
+    assert_eq!(invariants.broken().map(|v| v.name).collect::<Vec<_>>(), [Name::ChangesReverted]);
 }
 
 /// Books of a made rollout, one look after another; nothing is broken before the first.
-struct Night {
+struct Scenario {
     plan: (Arc<Plan>, BTreeMap<RolloutId, PlanHash>),
     world: World,
     invariants: Invariants,
     entries: u64,
 }
 
-impl Night {
+impl Scenario {
     fn new() -> Self {
         let (_, state) = crate::model::start().unwrap();
         let plan = (state.rollout.unwrap().plan, BTreeMap::new());
-        let mut night = Self { plan, world: world(), invariants: Invariants::default(), entries: 100 };
-        night.look(&[], &[], &[]);
-        night
+        let mut scenario = Self { plan, world: world(), invariants: Invariants::default(), entries: 100 };
+        scenario.look(&[], &[], &[]);
+        scenario
     }
 
     fn look(&mut self, seen: &[Observation], lines: &[Line], wishes: &[Wish]) {
@@ -204,23 +205,23 @@ impl Night {
 #[test]
 fn an_effect_of_who_is_not_executor_is_seen() {
     for (executor, broken) in [("n1", vec![]), ("n2", vec![Name::OneExecutor])] {
-        let mut night = Night::new();
-        let drain = night.step(Direction::Forward, ActionKind::Drain);
-        night.tell(1, None, &format!("{executor} is executor of {}", drain.target.shared().unwrap()));
-        night.does(2, &drain, Fact::Effect { changed: true });
-        assert_eq!(night.broken(), broken);
+        let mut scenario = Scenario::new();
+        let drain = scenario.step(Direction::Forward, ActionKind::Drain);
+        scenario.tell(1, None, &format!("{executor} is executor of {}", drain.target.shared().unwrap()));
+        scenario.does(2, &drain, Fact::Effect { changed: true });
+        assert_eq!(scenario.broken(), broken);
     }
 }
 
 #[test]
-fn a_door_that_opens_in_a_halt_is_seen() {
-    for (begun, broken) in [(900, vec![]), (4_000, vec![Name::HaltKeepsShut])] {
-        let mut night = Night::new();
-        let open = night.step(Direction::Forward, ActionKind::OpenDoor);
-        night.tell(1_000, None, "HALT: member-lost");
-        night.does(begun, &open, Fact::Begun);
-        night.does(5_000, &open, Fact::DoorOpened);
-        assert_eq!(night.broken(), broken);
+fn an_unlock_in_a_halt_is_seen() {
+    for (begun, broken) in [(900, vec![]), (4_000, vec![Name::HaltKeepsLockout])] {
+        let mut scenario = Scenario::new();
+        let open = scenario.step(Direction::Forward, ActionKind::Unlock);
+        scenario.tell(1_000, None, "HALT: member-lost");
+        scenario.does(begun, &open, Fact::Begun);
+        scenario.does(5_000, &open, Fact::Unlocked);
+        assert_eq!(scenario.broken(), broken);
     }
 }
 
@@ -231,25 +232,25 @@ fn a_way_forward_after_an_abort_or_a_pause_is_seen() {
         (Direction::Forward, 4_000, vec![Name::AbortIsFinal]),
         (Direction::Undo, 4_000, vec![]),
     ] {
-        let mut night = Night::new();
-        let start = night.step(way, ActionKind::StartService);
-        night.look(&[], &[], &[Wish::Abort]);
-        night.tell(1_000, None, "aborted by ola: as ordered");
-        night.does(at, &start, Fact::Begun);
-        assert_eq!(night.broken(), broken);
+        let mut scenario = Scenario::new();
+        let start = scenario.step(way, ActionKind::StartService);
+        scenario.look(&[], &[], &[Wish::Abort]);
+        scenario.tell(1_000, None, "aborted by ola: as ordered");
+        scenario.does(at, &start, Fact::Begun);
+        assert_eq!(scenario.broken(), broken);
     }
     for (paused_first, broken) in [(false, vec![]), (true, vec![Name::AbortIsFinal])] {
-        let mut night = Night::new();
-        let drain = night.step(Direction::Forward, ActionKind::Drain);
+        let mut scenario = Scenario::new();
+        let drain = scenario.step(Direction::Forward, ActionKind::Drain);
         let mut lines = [(None, "paused by ola: as ordered"), (Some(&drain), "drain front/n1 handed to n1")];
         if !paused_first {
             lines.reverse();
         }
         for (step, text) in lines {
-            night.tell(1_000, step, text);
+            scenario.tell(1_000, step, text);
         }
-        night.does(9_000, &drain, Fact::Begun);
-        assert_eq!(night.broken(), broken);
+        scenario.does(9_000, &drain, Fact::Begun);
+        assert_eq!(scenario.broken(), broken);
     }
 }
 
@@ -264,76 +265,76 @@ fn a_release_that_does_not_fit_the_schema_is_seen() {
 }
 
 #[test]
-fn a_way_back_that_nobody_asked_for_is_seen() {
-    for (asked, broken) in [(vec![Wish::Restore(None)], vec![]), (vec![], vec![Name::NoSilentWayBack])] {
-        let mut night = Night::new();
-        let drain = night.step(Direction::Restore, ActionKind::Drain);
-        night.look(&[], &[], &asked);
-        night.does(1, &drain, Fact::Begun);
-        assert_eq!(night.broken(), broken);
+fn a_rollback_that_nobody_asked_for_is_seen() {
+    for (asked, broken) in [(vec![Wish::Restore(None)], vec![]), (vec![], vec![Name::NoSilentRollback])] {
+        let mut scenario = Scenario::new();
+        let drain = scenario.step(Direction::Restore, ActionKind::Drain);
+        scenario.look(&[], &[], &asked);
+        scenario.does(1, &drain, Fact::Begun);
+        assert_eq!(scenario.broken(), broken);
     }
-    let mut night = Night::new();
-    night.world.database.sets.insert("s".into(), night.world.database.rows);
-    night.world.database.proven.insert("s".into());
+    let mut scenario = Scenario::new();
+    scenario.world.database.sets.insert("s".into(), scenario.world.database.rows);
+    scenario.world.database.proven.insert("s".into());
     let (upgrade, undo) = (
-        night.step(Direction::Forward, ActionKind::UpgradeDatabase),
-        night.step(Direction::Undo, ActionKind::Admit),
+        scenario.step(Direction::Forward, ActionKind::UpgradeDatabase),
+        scenario.step(Direction::Undo, ActionKind::Admit),
     );
-    night.does(1, &undo, Fact::Begun);
-    assert!(night.broken().is_empty());
-    night.does(2, &upgrade, Fact::UpgradeBegan { token: token(100), holder: member("n1") });
-    night.does(3, &undo, Fact::Begun);
-    assert_eq!(night.broken(), [Name::NoSilentWayBack]);
+    scenario.does(1, &undo, Fact::Begun);
+    assert!(scenario.broken().is_empty());
+    scenario.does(2, &upgrade, Fact::UpgradeBegan { token: token(100), migrating_node: member("n1") });
+    scenario.does(3, &undo, Fact::Begun);
+    assert_eq!(scenario.broken(), [Name::NoSilentRollback]);
 }
 
 #[test]
 fn success_without_a_proof_is_seen() {
     for (proven, broken) in [(true, vec![]), (false, vec![Name::SuccessIsProven])] {
-        let mut night = Night::new();
-        let prove = night.step(Direction::Forward, ActionKind::ProveBackup);
-        night.tell(1, Some(&prove), "prove-backup main handed to n1, token 1.101");
+        let mut scenario = Scenario::new();
+        let prove = scenario.step(Direction::Forward, ActionKind::ProveBackup);
+        scenario.tell(1, Some(&prove), "prove-backup main handed to n1, token 1.101");
         if let (true, Action::ProveBackup(backup)) = (proven, &prove.action) {
-            night.world.database.proven.insert(backup.set.clone());
+            scenario.world.database.proven.insert(backup.set.clone());
         }
-        night.look(&[], &[], &[]);
-        night.tell(2, Some(&prove), "prove-backup main done");
-        assert_eq!(night.broken(), broken);
+        scenario.look(&[], &[], &[]);
+        scenario.tell(2, Some(&prove), "prove-backup main done");
+        assert_eq!(scenario.broken(), broken);
     }
     // A member that lost its power in the moment in which it was proven shows nothing of that any more.
     for (proven, broken) in [(true, vec![]), (false, vec![Name::SuccessIsProven])] {
-        let mut night = Night::new();
-        night.world.sites.values_mut().for_each(|site| site.proved = None);
-        let prove = night.step(Direction::Forward, ActionKind::Prove);
-        night.tell(1, Some(&prove), "prove n1 handed to n1, token 1.101");
+        let mut scenario = Scenario::new();
+        scenario.world.sites.values_mut().for_each(|site| site.proved = None);
+        let prove = scenario.step(Direction::Forward, ActionKind::Prove);
+        scenario.tell(1, Some(&prove), "prove n1 handed to n1, token 1.101");
         if proven {
-            night.does(2, &prove, Fact::Proved { version: NEW.0.into() });
+            scenario.does(2, &prove, Fact::Proved { version: NEW.0.into() });
         }
-        night.tell(3, Some(&prove), "prove n1 done");
-        assert_eq!(night.broken(), broken);
+        scenario.tell(3, Some(&prove), "prove n1 done");
+        assert_eq!(scenario.broken(), broken);
     }
-    let mut night = Night::new();
-    night.tell(1, None, "completed");
-    assert_eq!(night.broken(), [Name::SuccessIsProven]);
+    let mut scenario = Scenario::new();
+    scenario.tell(1, None, "completed");
+    assert_eq!(scenario.broken(), [Name::SuccessIsProven]);
 }
 
 #[test]
 fn a_gate_that_opens_by_itself_is_seen() {
     for (asked, broken) in [(vec![Wish::Resume], vec![]), (vec![Wish::Retry], vec![Name::GatesHold])] {
-        let mut night = Night::new();
-        let drain = night.step(Direction::Forward, ActionKind::Drain);
-        night.tell(1, None, "HALT: member-lost");
-        night.look(&[], &[], &asked);
-        night.tell(2, None, "resumed by ola");
-        night.tell(3, Some(&drain), "drain front/n1 handed to n1");
-        night.does(4, &drain, Fact::Begun);
-        assert_eq!(night.broken(), broken);
+        let mut scenario = Scenario::new();
+        let drain = scenario.step(Direction::Forward, ActionKind::Drain);
+        scenario.tell(1, None, "HALT: member-lost");
+        scenario.look(&[], &[], &asked);
+        scenario.tell(2, None, "resumed by ola");
+        scenario.tell(3, Some(&drain), "drain front/n1 handed to n1");
+        scenario.does(4, &drain, Fact::Begun);
+        assert_eq!(scenario.broken(), broken);
     }
-    let mut night = Night::new();
-    let drain = night.step(Direction::Forward, ActionKind::Drain);
-    night.tell(1, None, "HALT: member-lost");
-    night.tell(2, Some(&drain), "drain front/n1 handed to n1");
-    night.does(3, &drain, Fact::Begun);
-    assert_eq!(night.broken(), [Name::GatesHold]);
+    let mut scenario = Scenario::new();
+    let drain = scenario.step(Direction::Forward, ActionKind::Drain);
+    scenario.tell(1, None, "HALT: member-lost");
+    scenario.tell(2, Some(&drain), "drain front/n1 handed to n1");
+    scenario.does(3, &drain, Fact::Begun);
+    assert_eq!(scenario.broken(), [Name::GatesHold]);
 }
 
 #[test]
@@ -341,15 +342,15 @@ fn rows_that_nobody_gave_up_are_seen() {
     for (accepted, broken) in
         [(Some(7), vec![]), (Some(6), vec![Name::GatesHold]), (None, vec![Name::GatesHold])]
     {
-        let mut night = Night::new();
-        night.world.database.sessions.clear();
-        night.world.database.open = false;
-        night.look(&[], &[line("n1", Fact::Answer { version: NEW.0.into(), well: true })], &[]);
-        night.look(&[], &[], &[Wish::Restore(accepted)]);
-        night.world.database.rows -= 7;
-        let rows = night.world.database.rows;
-        night.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
-        assert_eq!(night.broken(), broken);
+        let mut scenario = Scenario::new();
+        scenario.world.database.sessions.clear();
+        scenario.world.database.open = false;
+        scenario.look(&[], &[line("n1", Fact::Answer { version: NEW.0.into(), well: true })], &[]);
+        scenario.look(&[], &[], &[Wish::Restore(accepted)]);
+        scenario.world.database.rows -= 7;
+        let rows = scenario.world.database.rows;
+        scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
+        assert_eq!(scenario.broken(), broken);
     }
 }
 
@@ -404,16 +405,16 @@ fn a_restore_from_parts_of_two_sets_is_seen() {
 }
 
 #[test]
-fn a_forgotten_member_and_an_overlooked_stranger_are_seen() {
+fn a_forgotten_member_and_an_overlooked_unknown_client_are_seen() {
     let (n1, n2) = (Principal::App(member("n1")), Principal::App(member("n2")));
     let out = |who: &Principal| line("db1", Fact::Disconnected { who: who.clone() });
     let taken = line("db1", Fact::BackupTaken { set: "s".into(), rows: world().database.rows });
-    let stranger = line("db1", Fact::Connected { who: Principal::Stranger });
+    let unknown_client = line("db1", Fact::Connected { who: Principal::UnknownClient });
     assert!(broken(&[out(&n1), out(&n2), taken.clone()]).is_empty());
-    let (ended, locked) = (out(&Principal::Stranger), line("db1", Fact::DoorShut));
-    let by_lockout = [stranger.clone(), out(&n1), out(&n2), ended, locked, taken.clone()];
+    let (ended, locked) = (out(&Principal::UnknownClient), line("db1", Fact::LockedOut));
+    let by_lockout = [unknown_client.clone(), out(&n1), out(&n2), ended, locked, taken.clone()];
     assert!(broken(&by_lockout).contains(&Name::NobodyForgotten));
-    assert_eq!(broken(&[stranger, out(&n1), out(&n2), taken]), [Name::NobodyForgotten]);
+    assert_eq!(broken(&[unknown_client, out(&n1), out(&n2), taken]), [Name::NobodyForgotten]);
 
     let proved = |site: &str| line(site, Fact::Proved { version: NEW.0.into() });
     let forgotten = |lines: &[Line]| {
@@ -439,8 +440,8 @@ fn a_hop_that_is_too_far_is_seen() {
 
 #[test]
 fn two_groups_with_a_grant_each_are_seen() {
-    let ours = line("db1", Fact::HolderAdmitted { token: token(5), holder: member("n1") });
-    let out = line("db1", Fact::HolderOut { token: token(5), schema: 23 });
+    let ours = line("db1", Fact::MigrationAdmitted { token: token(5), migrating_node: member("n1") });
+    let out = line("db1", Fact::MigrationLockedOut { token: token(5), schema: 23 });
     let (theirs, gone) = (line("db1", Fact::TwinAdmitted), line("db1", Fact::TwinOut));
     assert_eq!(broken(&[ours.clone(), theirs.clone()]), [Name::OneGroup]);
     assert_eq!(broken(&[theirs.clone(), ours.clone()]), [Name::OneGroup]);
@@ -458,8 +459,8 @@ fn what_destroys_data_twice_is_seen() {
     assert!(!again(&half_done));
     let restored = line("db1", Fact::Restored { set: "s".into(), rows: 1 });
     let twice = |lines: &[Line]| broken(lines).contains(&Name::DestructiveOnce);
-    assert!(!twice(&[restored.clone(), restored.clone(), line("db1", Fact::DoorOpened)]));
-    assert!(twice(&[restored.clone(), line("db1", Fact::DoorOpened), restored]));
+    assert!(!twice(&[restored.clone(), restored.clone(), line("db1", Fact::Unlocked)]));
+    assert!(twice(&[restored.clone(), line("db1", Fact::Unlocked), restored]));
 }
 
 #[test]

@@ -32,13 +32,13 @@ impl Invariant for TokenMonotone {
         for line in case.lines {
             let above = |token: &Token| self.highest.filter(|highest| highest > token);
             match &line.fact {
-                Fact::Ledger { token, .. } => {
+                Fact::FencingTable { token, .. } => {
                     if let Some(highest) = above(token) {
                         return Err(Broken::Fell { token: *token, highest }.into());
                     }
                     self.highest = Some(*token);
                 }
-                Fact::HolderAdmitted { token, .. } => {
+                Fact::MigrationAdmitted { token, .. } => {
                     if let Some(highest) = above(token) {
                         return Err(Broken::AdmittedLate { token: *token, highest }.into());
                     }

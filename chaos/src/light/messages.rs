@@ -6,7 +6,7 @@ use lockkeeper_core::{
     plan::Strategy,
     rollout::Reply,
 };
-use lockkeeper_proto::{client::operator::Answer, port::Proposal};
+use lockkeeper_proto::{client::operator::ChangeAnswer, port::Proposal};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -46,7 +46,7 @@ pub enum Ask {
     /// A person plans.
     Plan(String, Strategy, oneshot::Sender<Result<(String, String), Status>>),
     /// A person changes something.
-    Change(Box<Proposal>, oneshot::Sender<Result<Answer, Status>>),
+    Change(Box<Proposal>, oneshot::Sender<Result<ChangeAnswer, Status>>),
 }
 
 impl Ask {

@@ -11,7 +11,7 @@ use lockkeeper_core::{
     rollout::Command,
 };
 use lockkeeper_proto::{
-    client::operator::{Answer, Control},
+    client::operator::{ChangeAnswer, Control},
     port::Proposal,
 };
 use std::time::Duration;
@@ -59,7 +59,7 @@ impl LightOffice {
     }
 
     /// Any change.
-    pub async fn change(&self, id: String, command: Command) -> Result<Answer, Status> {
+    pub async fn change(&self, id: String, command: Command) -> Result<ChangeAnswer, Status> {
         let actor = Actor { name: self.me.to_string(), role: self.role, via: self.agent.to_string() };
         let proposal = Proposal { id: RequestId(id), actor: Some(actor), trace: String::new(), command };
         let (answer, waits) = oneshot::channel();
@@ -74,45 +74,45 @@ impl LightOffice {
         name: &str,
         text: String,
         profile: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let mut catalog = ProfileCatalog::built_in();
         if !profile.is_empty()
             && let Err(report) = catalog.add("profile", &profile)
         {
-            return Ok(Answer::Faults(report.text()));
+            return Ok(ChangeAnswer::Faults(report.text()));
         }
         match read_cluster(name, &text, &catalog) {
             Ok((spec, _)) => {
                 let command = Command::SetCluster { text, profile, spec: Box::new(spec) };
                 self.change(id, command).await
             }
-            Err(report) => Ok(Answer::Faults(report.text())),
+            Err(report) => Ok(ChangeAnswer::Faults(report.text())),
         }
     }
 
     /// Signs a plan.
-    pub async fn approve(&self, id: String, text: &str, reference: String) -> Result<Answer, Status> {
+    pub async fn approve(&self, id: String, text: &str, reference: String) -> Result<ChangeAnswer, Status> {
         match read_plan("the plan", text) {
             Ok(plan) => {
                 self.change(id, Command::Approve { plan: plan.hash, reference, credential: None }).await
             }
-            Err(report) => Ok(Answer::Faults(report.text())),
+            Err(report) => Ok(ChangeAnswer::Faults(report.text())),
         }
     }
 
     /// Starts a plan.
-    pub async fn apply(&self, id: String, text: &str) -> Result<Answer, Status> {
+    pub async fn apply(&self, id: String, text: &str) -> Result<ChangeAnswer, Status> {
         match read_plan("the plan", text) {
             Ok(plan) => {
                 self.change(id, Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None })
                     .await
             }
-            Err(report) => Ok(Answer::Faults(report.text())),
+            Err(report) => Ok(ChangeAnswer::Faults(report.text())),
         }
     }
 
     /// Pauses, resumes, aborts.
-    pub async fn control(&self, id: String, what: Control, reason: String) -> Result<Answer, Status> {
+    pub async fn control(&self, id: String, what: Control, reason: String) -> Result<ChangeAnswer, Status> {
         let command = match what {
             Control::Pause => Command::Pause { reason },
             Control::Resume => Command::Resume,
@@ -128,7 +128,7 @@ impl LightOffice {
         database: &str,
         restore_first: bool,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         match DatabaseName::new(database) {
             Ok(database) => {
                 self.change(id, Command::Takeover { database, to: None, restore_first, reason }).await
@@ -143,12 +143,12 @@ impl LightOffice {
         id: String,
         reason: String,
         accept_loss: Option<u64>,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::Restore { reason, accept_loss }).await
     }
 
     /// Returns to the old release.
-    pub async fn rollback(&self, id: String, rollout: u64, reason: String) -> Result<Answer, Status> {
+    pub async fn rollback(&self, id: String, rollout: u64, reason: String) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss: false }).await
     }
 
@@ -159,7 +159,7 @@ impl LightOffice {
         member: MemberName,
         powered_off: bool,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::Exclude { member, reason, powered_off }).await
     }
 
@@ -169,12 +169,12 @@ impl LightOffice {
         id: String,
         instance: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::ExcludeInstance { instance, reason }).await
     }
 
     /// Lets a step be tried again.
-    pub async fn retry(&self, id: String, step: u32) -> Result<Answer, Status> {
+    pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::Retry { step: StepId(step) }).await
     }
 }

@@ -19,7 +19,7 @@ use lockkeeper_agent::host::Host as _;
 use lockkeeper_agent::{
     facts::forward_sights,
     journal::{Journal, JournalError},
-    node::{Node, Parts},
+    node::{AgentParts, RunningAgent},
     task::TaskError,
 };
 use lockkeeper_coordinator::{
@@ -42,8 +42,8 @@ use lockkeeper_core::{
     view::{self, Stamp},
 };
 use lockkeeper_proto::{
-    client::operator::Answer,
-    port::{Clock, Group, HostReport, Instance, View},
+    client::operator::ChangeAnswer,
+    port::{AgentInstance, Clock, Group, HostReport, View},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
@@ -88,7 +88,7 @@ struct Inside {
 
 async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
     let journal = Journal::open(Box::new(process.power.journal()), process.clock.wall_ms())?;
-    let torn = journal.ledger().torn();
+    let torn = journal.attempts().torn();
     process.watch.saw(process.now.ms(), &process.me, Seen::Started { torn, store: true });
     let Ends { fed, leadership, calls } = ether.attach(&process.me);
     let (machine, state) = StateMachine::new();
@@ -104,7 +104,8 @@ async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
     });
     // Nobody is dialled here: what a shipped group says over its channels goes over the ether.
     let dialer = Arc::new(SimDialer::new(process.card.clone(), Arc::default()));
-    let local = LocalGroup::new(me.clone(), Instance::default(), consensus, state, dialer, clock.clone());
+    let local =
+        LocalGroup::new(me.clone(), AgentInstance::default(), consensus, state, dialer, clock.clone());
     let group: Arc<dyn Group> = Arc::new(LightGroup {
         me: me.clone(),
         local: local.clone(),
@@ -122,7 +123,7 @@ async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
         flight: Flight::default(),
     };
     let host = FakeHost::new(me.clone(), process.world.clone(), process.clock.clone(), process.power.clone());
-    let mut node = Node::start(Parts {
+    let mut node = RunningAgent::start(AgentParts {
         me,
         agent_version: "sim".into(),
         allowed: ActionKind::ALL.into_iter().collect(),
@@ -222,7 +223,8 @@ impl Inside {
             }
             Ask::Change(proposal, answer) => {
                 let reply = self.group.propose(*proposal).await;
-                let reply = reply.map(Answer::Reply).map_err(|error| Status::unavailable(error.to_string()));
+                let reply =
+                    reply.map(ChangeAnswer::Reply).map_err(|error| Status::unavailable(error.to_string()));
                 let _unheard = answer.send(reply);
             }
         }

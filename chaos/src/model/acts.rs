@@ -153,9 +153,9 @@ impl Node {
     fn done(&self, assignment: &Assignment) -> OutcomeResult {
         let outputs = match &assignment.step.action {
             Action::CloseGrant(step) | Action::RestoreDatabase(step) => {
-                [(StepValue::Judge.of(&step.database), self.outside.schema_text().to_owned())].into()
+                [(StepValue::SchemaFound.of(&step.database), self.outside.schema_text().to_owned())].into()
             }
-            Action::MintCredential(step) => [(StepValue::Verifier.of(&step.database), "v".to_owned())].into(),
+            Action::CreateLogin(step) => [(StepValue::Verifier.of(&step.database), "v".to_owned())].into(),
             _ => BTreeMap::new(),
         };
         let read_back = assignment.captured.clone();
@@ -208,13 +208,13 @@ impl Node {
                 if !taken(&commit(&mut node.state, actor.clone(), command.as_ref().clone())) {
                     return Ok(None);
                 }
-                node.judge_grants(self)?;
+                node.check_grants(self)?;
             }
             Act::Begin(attempt) => {
                 let Some(step) = self.step(attempt.step) else { return Ok(None) };
-                if step.owes.is_some() {
+                if step.makes_change.is_some() {
                     let captured = self.captured(attempt, &step);
-                    let intent = Command::OwedIntent { attempt: attempt.clone(), captured };
+                    let intent = Command::RecordChange { attempt: attempt.clone(), captured };
                     if !taken(&commit(&mut node.state, None, intent)) {
                         return Ok(None);
                     }
@@ -242,13 +242,13 @@ impl Node {
         if self.state.rollout.is_some() && node.state.rollout.is_none() {
             let completed =
                 node.state.history.back().is_some_and(|r| matches!(r.status(), Status::Completed { .. }));
-            node.outside.judge_end(completed)?;
+            node.outside.check_end(completed)?;
         }
         Ok(Some(node))
     }
 
     /// A new grant has a token above every earlier one.
-    fn judge_grants(&self, before: &Node) -> Result<(), Broken> {
+    fn check_grants(&self, before: &Node) -> Result<(), Broken> {
         let grants = |node: &Node| node.state.rollout.as_ref().map(|r| r.grants.clone()).unwrap_or_default();
         let old = grants(before);
         for (database, grant) in grants(self) {
@@ -266,7 +266,7 @@ impl Node {
             Action::Drain(s) => {
                 if self.outside.out.contains(&s.member) { "maint" } else { "ready" }.to_owned()
             }
-            Action::ShutDoor(_) => if self.outside.open { "open" } else { "shut" }.to_owned(),
+            Action::LockOut(_) => if self.outside.open { "open" } else { "shut" }.to_owned(),
             Action::StopService(_) => {
                 let runs = self.outside.services.get(&attempt.member) != Some(&Service::Stopped);
                 if runs { "running" } else { "stopped" }.to_owned()

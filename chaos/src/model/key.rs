@@ -50,8 +50,8 @@ pub fn key(state: &State, outside: &Outside) -> Key {
                 let (member, state) = (&grant.member, grant.state);
                 add(format_args!("{database}{member}{state:?}{};", rank(&grant.token)));
             }
-            for (key, owed) in &rollout.owed {
-                add(format_args!("{}{};", key.0, owed.state.is_open()));
+            for (key, change) in &rollout.temporary_changes {
+                add(format_args!("{}{};", key.0, change.state.is_open()));
             }
             add(format_args!("{:?}", rollout.outputs));
         }
@@ -61,7 +61,7 @@ pub fn key(state: &State, outside: &Outside) -> Key {
         saved,
         open,
         admitted,
-        ledger,
+        fencing_table,
         closed,
         inside,
         succeeded,
@@ -70,9 +70,9 @@ pub fn key(state: &State, outside: &Outside) -> Key {
         new,
         attempts,
     } = outside;
-    let (admitted, ledger) = (admitted.as_ref().map(rank), ledger.as_ref().map(rank));
+    let (admitted, fencing_table) = (admitted.as_ref().map(rank), fencing_table.as_ref().map(rank));
     let inside: Vec<_> = inside.iter().map(rank).collect();
-    add(format_args!("|{schema}{saved}{open}{admitted:?}{ledger:?}{closed}{inside:?}{succeeded}"));
+    add(format_args!("|{schema}{saved}{open}{admitted:?}{fencing_table:?}{closed}{inside:?}{succeeded}"));
     add(format_args!("{out:?}{services:?}{new:?}"));
     for (attempt, stage) in attempts {
         let (step, number, token) = (attempt.step, attempt.attempt, rank(&attempt.token));
@@ -96,7 +96,7 @@ fn ranks(state: &State, outside: &Outside) -> Vec<Token> {
         }
     }
     tokens.extend(outside.admitted);
-    tokens.extend(outside.ledger);
+    tokens.extend(outside.fencing_table);
     tokens.extend(outside.inside.iter().copied());
     tokens.extend(outside.attempts.keys().map(|attempt| attempt.token));
     tokens.into_iter().collect()

@@ -51,7 +51,7 @@ pub struct Outside {
     /// The minted login that may come in.
     pub admitted: Option<Token>,
     /// The highest token the grant ledger took.
-    pub ledger: Option<Token>,
+    pub fencing_table: Option<Token>,
     /// The grant of that token is closed; a closed one never opens again.
     pub closed: bool,
     /// Upgrades with a session.
@@ -75,7 +75,7 @@ impl Outside {
             saved: false,
             open: true,
             admitted: None,
-            ledger: None,
+            fencing_table: None,
             closed: false,
             inside: BTreeSet::new(),
             succeeded: false,
@@ -183,18 +183,18 @@ impl Outside {
                 self.saved = true;
                 true
             }
-            Action::ShutDoor(_) => {
+            Action::LockOut(_) => {
                 self.open = false;
                 true
             }
-            Action::OpenDoor(_) => {
+            Action::Unlock(_) => {
                 if self.admitted.is_some() || !self.inside.is_empty() {
                     return broken("door_shut", "it is opened while a holder may come in");
                 }
                 self.open = true;
                 true
             }
-            Action::AdmitHolder(_) => {
+            Action::AdmitMigration(_) => {
                 let claimed = self.claim(token) && !self.closed;
                 if claimed {
                     self.admitted = Some(token);
@@ -231,8 +231,8 @@ impl Outside {
             Action::StageRelease(_)
             | Action::ProveNoWriters(_)
             | Action::Backup(_)
-            | Action::MintCredential(_)
-            | Action::JudgeSchema(_)
+            | Action::CreateLogin(_)
+            | Action::CheckSchema(_)
             | Action::MaintenanceOn(_)
             | Action::MaintenanceOff(_)
             | Action::CopyFiles(_)
@@ -249,16 +249,16 @@ impl Outside {
 
     /// The ledger takes no token below the highest.
     fn claim(&mut self, token: Token) -> bool {
-        let takes = self.ledger.is_none_or(|highest| token >= highest);
+        let takes = self.fencing_table.is_none_or(|highest| token >= highest);
         if takes {
-            self.closed &= self.ledger == Some(token);
-            self.ledger = Some(token);
+            self.closed &= self.fencing_table == Some(token);
+            self.fencing_table = Some(token);
         }
         takes
     }
 
     /// Nothing may be left turned at the end.
-    pub fn judge_end(&self, completed: bool) -> Result<(), Broken> {
+    pub fn check_end(&self, completed: bool) -> Result<(), Broken> {
         if !self.out.is_empty() || !self.open || self.admitted.is_some() {
             return broken("owed_settled", format!("out {:?}, door open {}", self.out, self.open));
         }

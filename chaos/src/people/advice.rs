@@ -96,7 +96,7 @@ impl Advice {
             .asked()
             .filter_map(|wait| Some(&wait.actions.get(usize::from(wait.code == "capacity-floor"))?.choice));
         best.find(|choice| {
-            !matches!(choice, Choice::Manual | Choice::Exclude { .. } | Choice::AcceptOwed { .. })
+            !matches!(choice, Choice::Manual | Choice::Exclude { .. } | Choice::AcceptChange { .. })
         })
     }
 

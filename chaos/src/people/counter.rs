@@ -2,7 +2,7 @@
 
 use crate::light::LightOffice;
 use lockkeeper_core::{ids::MemberName, plan::Strategy};
-use lockkeeper_proto::client::operator::{Answer, Control, OperatorClient, Planned, ViewKind};
+use lockkeeper_proto::client::operator::{ChangeAnswer, Control, OperatorClient, Planned, ViewKind};
 use tonic::Status;
 
 /// People override the check before a rollback: the invariants must also hold for one that begins while a member is away.
@@ -38,7 +38,12 @@ impl Counter {
     }
 
     /// Puts the cluster file into force.
-    pub async fn cluster_apply(&self, id: String, text: String, profile: String) -> Result<Answer, Status> {
+    pub async fn cluster_apply(
+        &self,
+        id: String,
+        text: String,
+        profile: String,
+    ) -> Result<ChangeAnswer, Status> {
         let name = "cluster.toml";
         match self {
             Counter::Client(client) => client.cluster_apply(id, name.into(), text, profile).await,
@@ -47,7 +52,7 @@ impl Counter {
     }
 
     /// Signs a plan.
-    pub async fn approve(&self, id: String, plan: String) -> Result<Answer, Status> {
+    pub async fn approve(&self, id: String, plan: String) -> Result<ChangeAnswer, Status> {
         let reference = "CHG-1".to_owned();
         match self {
             Counter::Client(client) => client.approve(id, plan, "admin".into(), reference).await,
@@ -56,7 +61,7 @@ impl Counter {
     }
 
     /// Starts a plan.
-    pub async fn apply(&self, id: String, plan: String) -> Result<Answer, Status> {
+    pub async fn apply(&self, id: String, plan: String) -> Result<ChangeAnswer, Status> {
         match self {
             Counter::Client(client) => client.apply(id, plan, false, Vec::new()).await,
             Counter::Office(office) => office.apply(id, &plan).await,
@@ -64,7 +69,7 @@ impl Counter {
     }
 
     /// Pauses, resumes, aborts.
-    pub async fn control(&self, id: String, what: Control) -> Result<Answer, Status> {
+    pub async fn control(&self, id: String, what: Control) -> Result<ChangeAnswer, Status> {
         let reason = "as ordered".to_owned();
         match self {
             Counter::Client(client) => client.control(id, what, reason).await,
@@ -78,7 +83,7 @@ impl Counter {
         id: String,
         database: String,
         restore_first: bool,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => {
@@ -89,7 +94,7 @@ impl Counter {
     }
 
     /// Turns back past the point of no return.
-    pub async fn restore(&self, id: String, accept_loss: Option<u64>) -> Result<Answer, Status> {
+    pub async fn restore(&self, id: String, accept_loss: Option<u64>) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => client.restore(id, reason, accept_loss, ANYWAY).await,
@@ -98,7 +103,7 @@ impl Counter {
     }
 
     /// Returns to the old release, and accepts no loss unasked.
-    pub async fn rollback(&self, id: String, rollout: u64) -> Result<Answer, Status> {
+    pub async fn rollback(&self, id: String, rollout: u64) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => client.rollback(id, rollout, reason, false, ANYWAY).await,
@@ -107,7 +112,12 @@ impl Counter {
     }
 
     /// Goes on without a member.
-    pub async fn exclude(&self, id: String, member: MemberName, powered_off: bool) -> Result<Answer, Status> {
+    pub async fn exclude(
+        &self,
+        id: String,
+        member: MemberName,
+        powered_off: bool,
+    ) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => {
@@ -118,7 +128,7 @@ impl Counter {
     }
 
     /// Stops waiting for a database server.
-    pub async fn exclude_instance(&self, id: String, instance: String) -> Result<Answer, Status> {
+    pub async fn exclude_instance(&self, id: String, instance: String) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => client.exclude_instance(id, instance, reason).await,
@@ -127,7 +137,7 @@ impl Counter {
     }
 
     /// Lets a step be tried again.
-    pub async fn retry(&self, id: String, step: u32) -> Result<Answer, Status> {
+    pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         match self {
             Counter::Client(client) => client.retry(id, step).await,
             Counter::Office(office) => office.retry(id, step).await,

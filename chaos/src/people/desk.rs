@@ -13,7 +13,7 @@ use lockkeeper_core::{
     time::Millis,
 };
 use lockkeeper_proto::{
-    client::operator::{Answer, Control},
+    client::operator::{ChangeAnswer, Control},
     port::Clock as _,
 };
 use std::sync::Arc;
@@ -60,13 +60,13 @@ impl Desk {
         format!("{}/{}", self.me.name(), self.requests)
     }
 
-    fn note(&self, what: &str, answer: &Result<Answer, Status>) -> bool {
+    fn note(&self, what: &str, answer: &Result<ChangeAnswer, Status>) -> bool {
         let (answer, applied) = match answer {
-            Ok(Answer::Reply(Reply::Applied { .. })) => ("applied".to_owned(), true),
-            Ok(Answer::Reply(Reply::Rejected(rejection))) => {
+            Ok(ChangeAnswer::Reply(Reply::Applied { .. })) => ("applied".to_owned(), true),
+            Ok(ChangeAnswer::Reply(Reply::Rejected(rejection))) => {
                 (format!("rejected: {}", rejection.code()), false)
             }
-            Ok(Answer::Faults(faults)) => (format!("faults: {faults}"), false),
+            Ok(ChangeAnswer::Faults(faults)) => (format!("faults: {faults}"), false),
             Err(status) => (format!("no answer: {}", status.message()), false),
         };
         let at = self.clock.wall_ms().saturating_sub(EPOCH_MS);
@@ -76,10 +76,10 @@ impl Desk {
     }
 
     /// Asks one agent after another, with the same id, until one answers.
-    async fn change<F, Fut>(&mut self, what: &str, ask: F) -> Result<Answer, Status>
+    async fn change<F, Fut>(&mut self, what: &str, ask: F) -> Result<ChangeAnswer, Status>
     where
         F: Fn(Counter, String) -> Fut,
-        Fut: Future<Output = Result<Answer, Status>>,
+        Fut: Future<Output = Result<ChangeAnswer, Status>>,
     {
         let id = self.request();
         let mut last = Err(Status::unavailable("nobody was asked"));
@@ -105,7 +105,7 @@ impl Desk {
                     async move { client.cluster_apply(id, text, profile).await }
                 })
                 .await;
-            if matches!(set, Ok(Answer::Reply(Reply::Applied { .. }))) {
+            if matches!(set, Ok(ChangeAnswer::Reply(Reply::Applied { .. }))) {
                 break;
             }
             self.rest().await;
@@ -125,7 +125,7 @@ impl Desk {
                         async move { client.approve(id, plan).await }
                     })
                     .await;
-                if matches!(approved, Ok(Answer::Reply(Reply::Applied { .. }))) {
+                if matches!(approved, Ok(ChangeAnswer::Reply(Reply::Applied { .. }))) {
                     self.people.lock().approved = true;
                     return;
                 }
@@ -199,7 +199,9 @@ impl Desk {
                 async move { client.apply(id, plan).await }
             })
             .await;
-        let Ok(Answer::Reply(Reply::Applied { rollout: Some(rollout), .. })) = applied else { return false };
+        let Ok(ChangeAnswer::Reply(Reply::Applied { rollout: Some(rollout), .. })) = applied else {
+            return false;
+        };
         let mut inner = self.people.lock();
         if let Some(hash) = inner.plan.as_ref().map(|plan| plan.hash.clone()) {
             inner.rollouts.insert(rollout, hash);
@@ -227,7 +229,7 @@ impl Desk {
         self.people.lock().wishes.push(wish);
     }
 
-    async fn control(&mut self, what: Control, word: &str) -> Result<Answer, Status> {
+    async fn control(&mut self, what: Control, word: &str) -> Result<ChangeAnswer, Status> {
         self.wish(match what {
             Control::Pause => Wish::Pause,
             Control::Resume => Wish::Resume,
@@ -236,24 +238,24 @@ impl Desk {
         self.change(word, move |client, id| async move { client.control(id, what).await }).await
     }
 
-    async fn restore(&mut self, loss: Option<u64>) -> Result<Answer, Status> {
+    async fn restore(&mut self, loss: Option<u64>) -> Result<ChangeAnswer, Status> {
         self.wish(Wish::Restore(loss));
         let restore = move |client: Counter, id| async move { client.restore(id, loss).await };
         self.change("restores", restore).await
     }
 
-    async fn roll_back(&mut self, rollout: u64, method: Method) -> Result<Answer, Status> {
+    async fn roll_back(&mut self, rollout: u64, method: Method) -> Result<ChangeAnswer, Status> {
         self.wish(if method == Method::Restore { Wish::Restore(None) } else { Wish::Abort });
         self.change("rolls back", move |client, id| async move { client.rollback(id, rollout).await }).await
     }
 
-    async fn retry(&mut self, step: u32) -> Result<Answer, Status> {
+    async fn retry(&mut self, step: u32) -> Result<ChangeAnswer, Status> {
         self.wish(Wish::Retry);
         self.change(&format!("retries {step}"), move |client, id| async move { client.retry(id, step).await })
             .await
     }
 
-    async fn take_over(&mut self, database: String, restore_first: bool) -> Result<Answer, Status> {
+    async fn take_over(&mut self, database: String, restore_first: bool) -> Result<ChangeAnswer, Status> {
         self.wish(Wish::Takeover);
         if restore_first {
             self.wish(Wish::RestoreFirst);
@@ -266,7 +268,7 @@ impl Desk {
         self.change(&what, ask).await
     }
 
-    async fn exclude(&mut self, member: MemberName, powered_off: bool) -> Result<Answer, Status> {
+    async fn exclude(&mut self, member: MemberName, powered_off: bool) -> Result<ChangeAnswer, Status> {
         self.wish(Wish::Exclude);
         let off = if powered_off { ", whose host is off" } else { "" };
         let what = format!("goes on without {member}{off}");
@@ -277,7 +279,7 @@ impl Desk {
         self.change(&what, ask).await
     }
 
-    async fn exclude_instance(&mut self, instance: &str) -> Result<Answer, Status> {
+    async fn exclude_instance(&mut self, instance: &str) -> Result<ChangeAnswer, Status> {
         let ask = |client: Counter, id| async move { client.exclude_instance(id, instance.to_owned()).await };
         self.change(&format!("excludes instance {instance}"), ask).await
     }
@@ -323,7 +325,7 @@ impl Desk {
         };
         match answer {
             // No way back is left in this rollout.
-            Ok(Answer::Reply(Reply::Rejected(rejection @ Rejection::BadPlan(_)))) => {
+            Ok(ChangeAnswer::Reply(Reply::Rejected(rejection @ Rejection::BadPlan(_)))) => {
                 Some(Outcome::NeedsPerson(rejection.code().to_owned()))
             }
             Ok(_) | Err(_) => None,

@@ -15,7 +15,7 @@ use lockkeeper_core::{
         next::next,
         plant::PlantedBug,
         replication::FactKind,
-        state::{Approval, GrantState, OwedState, Restore},
+        state::{Approval, GrantState, Restore, RevertState},
     },
 };
 use std::{cell::Cell, sync::Arc};
@@ -41,7 +41,7 @@ impl InMachine {
             Planted::AdmitUnproven => Some(ActionKind::Prove),
             Planted::StartUnswitched => Some(ActionKind::SwitchRelease),
             Planted::UpgradeUnsaved => Some(ActionKind::ProveBackup),
-            Planted::StrangerPasses => Some(ActionKind::ProveNoWriters),
+            Planted::UnknownClientPasses => Some(ActionKind::ProveNoWriters),
             _ => None,
         }
     }
@@ -141,7 +141,10 @@ impl InMachine {
                     }
                 }
                 let at = rollout.started;
-                rollout.owed.values_mut().for_each(|owed| owed.state = OwedState::Restored { at });
+                rollout
+                    .temporary_changes
+                    .values_mut()
+                    .for_each(|change| change.state = RevertState::Restored { at });
             }
             (Planted::LostIsOut, Command::Halt { cause: HaltCause::UpgraderLost { database, .. }, .. }) => {
                 let Some(grant) = rollout.grants.get_mut(database) else { return };

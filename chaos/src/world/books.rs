@@ -1,6 +1,6 @@
 //! The world's own books: what happened to it, in order. The oracles read these and nothing else of the outside.
 
-use super::{Admin, LedgerState, Part, Principal};
+use super::{Admin, FencingState, Part, Principal};
 use lockkeeper_core::{
     ids::{Attempt, MemberName, RolloutId, StepId, Token},
     plan::{ActionKind, Target},
@@ -26,7 +26,6 @@ pub struct EffectId {
 
 /// One thing that happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each field is what its name says; the variants are described")]
 pub enum Fact {
     /// An agent ordered its host to carry the effect out.
     Begun,
@@ -59,17 +58,17 @@ pub enum Fact {
     /// A request was answered by this member, or not.
     Answer { version: String, well: bool },
     /// The door was shut on everybody but infrastructure.
-    DoorShut,
+    LockedOut,
     /// The door was opened again.
-    DoorOpened,
+    Unlocked,
     /// The grant ledger took a token.
-    Ledger { token: Token, state: LedgerState },
+    FencingTable { token: Token, state: FencingState },
     /// The grant ledger refused a token that is below the highest.
-    LedgerRefused { token: Token, highest: Token },
+    FencingRefused { token: Token, highest: Token },
     /// A login was made for a grant's holder.
-    HolderAdmitted { token: Token, holder: MemberName },
+    MigrationAdmitted { token: Token, migrating_node: MemberName },
     /// That login is gone and its sessions with it; the schema was so then.
-    HolderOut { token: Token, schema: u32 },
+    MigrationLockedOut { token: Token, schema: u32 },
     /// A session began.
     Connected { who: Principal },
     /// A session ended or was ended.
@@ -89,7 +88,7 @@ pub enum Fact {
     /// The upgrade tool was started as a unit.
     UnitStarted { unit: String },
     /// An upgrade began in the database.
-    UpgradeBegan { token: Token, holder: MemberName },
+    UpgradeBegan { token: Token, migrating_node: MemberName },
     /// It wrote.
     UpgradeWrote { token: Token },
     /// It was refused: its login is void.

@@ -22,14 +22,14 @@ pub enum Login {
     /// The login minted for a grant.
     Grant {
         /// Who holds it.
-        holder: MemberName,
+        migrating_node: MemberName,
         /// Under which token.
         token: Token,
         /// What the holder's secret proves.
         verifier: String,
     },
     /// Somebody nobody knows.
-    Stranger,
+    UnknownClient,
 }
 
 /// Who has a session, for the books.
@@ -38,9 +38,9 @@ pub enum Principal {
     /// The application on a member.
     App(MemberName),
     /// The holder of a grant.
-    Holder(MemberName, Token),
+    Migration(MemberName, Token),
     /// Somebody nobody knows.
-    Stranger,
+    UnknownClient,
 }
 
 impl Login {
@@ -48,8 +48,10 @@ impl Login {
     pub fn principal(&self) -> Principal {
         match self {
             Login::App(member) => Principal::App(member.clone()),
-            Login::Grant { holder, token, .. } => Principal::Holder(holder.clone(), *token),
-            Login::Stranger => Principal::Stranger,
+            Login::Grant { migrating_node, token, .. } => {
+                Principal::Migration(migrating_node.clone(), *token)
+            }
+            Login::UnknownClient => Principal::UnknownClient,
         }
     }
 }
@@ -65,7 +67,7 @@ pub struct Session {
 
 /// Where a grant stands in the ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LedgerState {
+pub enum FencingState {
     /// The holder may come in.
     Open,
     /// The holder is out.
@@ -99,7 +101,7 @@ pub struct Database {
     /// Whether a migration went on without some of its earlier statements. The schema's version does not show that.
     pub incomplete: bool,
     /// The token of the last lockout, restore or unlock.
-    pub door: Option<Token>,
+    pub lockout: Option<Token>,
     /// Whether another site gets its rows: `on` or `off`.
     pub replication: String,
     /// Whether ordinary logins may come in.
@@ -109,7 +111,7 @@ pub struct Database {
     /// The same, left to a first start when its grant was closed.
     pub kept: Option<(MemberName, Token, String)>,
     /// The grant ledger's row.
-    pub ledger: Option<(Token, LedgerState)>,
+    pub fencing_table: Option<(Token, FencingState)>,
     /// The grant that was closed last; it never opens again.
     pub closed: Option<Token>,
     /// The last effect of the group, as whoever did it called it.
@@ -141,12 +143,12 @@ impl Database {
             schema: super::OLD.1,
             statements: 0,
             incomplete: false,
-            door: None,
+            lockout: None,
             replication: "on".into(),
             open: true,
             admitted: None,
             kept: None,
-            ledger: None,
+            fencing_table: None,
             closed: None,
             mark: None,
             sessions: BTreeMap::new(),
@@ -173,12 +175,12 @@ impl Database {
     /// Whether somebody with this login is let in now.
     pub fn lets_in(&self, login: &Login) -> bool {
         match login {
-            Login::App(_) | Login::Stranger => self.open,
-            Login::Grant { holder, token, verifier } => self
+            Login::App(_) | Login::UnknownClient => self.open,
+            Login::Grant { migrating_node, token, verifier } => self
                 .admitted
                 .iter()
                 .chain(&self.kept)
-                .any(|(h, t, v)| h == holder && t == token && v == verifier),
+                .any(|(h, t, v)| h == migrating_node && t == token && v == verifier),
         }
     }
 

@@ -27,8 +27,8 @@ impl World {
 
     /// An application that runs goes on with the database as it finds it: it looked at the schema when it was started.
     pub(super) fn reconnect(&mut self, member: &MemberName, version: String) {
-        let minted = self.sites.get(member).and_then(|site| site.first_start.clone());
-        if let Some(session) = self.log_in(member, minted.unwrap_or_else(|| Login::App(member.clone()))) {
+        let existing = self.sites.get(member).and_then(|site| site.first_start.clone());
+        if let Some(session) = self.log_in(member, existing.unwrap_or_else(|| Login::App(member.clone()))) {
             self.set_service(member, Service::Serving { version: version.clone(), session: Some(session) });
             self.note(Some(member), None, Fact::Serving { version });
         }

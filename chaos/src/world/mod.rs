@@ -23,7 +23,7 @@ pub mod unit;
 
 pub use balancer::{Admin, Balancer, Server};
 pub use books::{Books, EffectId, Fact, Line};
-pub use database::{Database, EARLIER, LedgerState, Login, Part, Principal, Session, SessionId};
+pub use database::{Database, EARLIER, FencingState, Login, Part, Principal, Session, SessionId};
 pub use errand::Errand;
 pub use late::{Change, Hold};
 pub use luck::{Luck, Misfortune};

@@ -1,7 +1,7 @@
 //! Asynchronous replication. Each standby has a prefix of the primary's log, and a failover discards the rest: data, lockout,
 //! logins and fencing table alike. Backups are stored elsewhere and survive.
 
-use super::{Database, Fact, LedgerState, Login, Tool, World};
+use super::{Database, Fact, FencingState, Login, Tool, World};
 use lockkeeper_core::{
     ids::{MemberName, Token},
     rollout::Mark,
@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 
 /// The replicated fields of [`Database`] at one position of its log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "described in `Database`")]
 pub struct Contents {
     pub schema: u32,
     pub statements: u64,
@@ -20,8 +19,8 @@ pub struct Contents {
     pub admitted: Option<(MemberName, Token, String)>,
     kept: Option<(MemberName, Token, String)>,
     incomplete: bool,
-    ledger: Option<(Token, LedgerState)>,
-    door: Option<Token>,
+    fencing_table: Option<(Token, FencingState)>,
+    lockout: Option<Token>,
     closed: Option<Token>,
     mark: Option<Mark>,
     rows: u64,
@@ -36,8 +35,8 @@ impl Database {
             open,
             restored,
             incomplete,
-            ledger,
-            door,
+            fencing_table,
+            lockout,
             closed,
             mark,
             rows,
@@ -53,8 +52,8 @@ impl Database {
             admitted,
             kept,
             incomplete,
-            ledger,
-            door,
+            fencing_table,
+            lockout,
             closed,
             mark,
             rows,
@@ -71,8 +70,8 @@ impl Database {
             admitted: self.admitted,
             kept: self.kept,
             incomplete: self.incomplete,
-            ledger: self.ledger,
-            door: self.door,
+            fencing_table: self.fencing_table,
+            lockout: self.lockout,
             closed: self.closed,
             mark: self.mark,
             rows: self.rows,
@@ -213,7 +212,7 @@ impl World {
         let database = &self.database;
         let fact = Fact::FailedOver {
             schema: database.schema,
-            highest: database.ledger.map(|(token, _)| token),
+            highest: database.fencing_table.map(|(token, _)| token),
             lost_lockout: !open && database.open,
             lost_unlock: open && !database.open,
             lost_migration: statements != database.statements,

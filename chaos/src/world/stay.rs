@@ -18,7 +18,7 @@ impl World {
     pub fn first_start(&self, member: &MemberName) -> Option<Token> {
         match self.sites.get(member)?.first_start.as_ref()? {
             Login::Grant { token, .. } => Some(*token),
-            Login::App(_) | Login::Stranger => None,
+            Login::App(_) | Login::UnknownClient => None,
         }
     }
 

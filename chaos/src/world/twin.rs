@@ -3,7 +3,7 @@
 //!
 //! Of the copy's inside there is nothing: whatever its members agree on, all that counts here is what it does outside.
 
-use super::{Fact, LedgerState, Login, World};
+use super::{Fact, FencingState, Login, World};
 use crate::plant::{self, Planted};
 use lockkeeper_core::{
     ids::{DatabaseName, LogIndex, Token},
@@ -50,7 +50,7 @@ impl World {
     pub fn end_twin(&mut self) {
         if self.twin.take().is_some_and(|twin| twin.inside) {
             self.database.admitted = None;
-            self.database.ledger = None;
+            self.database.fencing_table = None;
             self.database.mark = None;
             self.note(None, None, Fact::TwinOut);
         }
@@ -64,9 +64,9 @@ impl World {
         }
         twin.tried = true;
         let (marks, log) = (twin.marks.clone(), twin.log);
-        let Some((Token { generation, index }, _)) = self.database.ledger else { return };
+        let Some((Token { generation, index }, _)) = self.database.fencing_table else { return };
         // The copy's members have the originals' names.
-        let Some(holder) = self.sites.keys().next().cloned() else { return };
+        let Some(migrating_node) = self.sites.keys().next().cloned() else { return };
         if !self.knows(&marks) {
             self.note(None, None, Fact::TwinRefused);
             return;
@@ -74,12 +74,12 @@ impl World {
         // A grant that its log has is open there too, with a holder whom its members do not hear of: he is put out first.
         if let Some((_, token, _)) = self.database.admitted.take_if(|(_, token, _)| token.index <= log) {
             self.kick(|login| matches!(login, Login::Grant { .. }));
-            self.note(None, None, Fact::HolderOut { token, schema: self.database.schema });
+            self.note(None, None, Fact::MigrationLockedOut { token, schema: self.database.schema });
         }
         let token = Token { generation, index: LogIndex(index.0 + 1) };
         self.database.mark = Some(Mark { token, nonce: 0 });
-        self.database.ledger = Some((token, LedgerState::Open));
-        self.database.admitted = Some((holder, token, "twin".to_owned()));
+        self.database.fencing_table = Some((token, FencingState::Open));
+        self.database.admitted = Some((migrating_node, token, "twin".to_owned()));
         if let Some(twin) = &mut self.twin {
             twin.inside = true;
         }

@@ -67,7 +67,7 @@ impl World {
         }
         let verifier =
             self.sites.get(site).and_then(|s| s.secrets.get(&by.token)).cloned().unwrap_or_default();
-        let login = Login::Grant { holder: site.clone(), token: by.token, verifier };
+        let login = Login::Grant { migrating_node: site.clone(), token: by.token, verifier };
         let session = self.log_in(site, login);
         let half_done = self.database.schema != OLD.1 && self.database.schema != NEW.1;
         let works = session.is_some() && (!half_done || self.luck.tool.resumes());
@@ -88,7 +88,11 @@ impl World {
         };
         match session {
             Some(_) if works => {
-                self.note(Some(site), Some(by), Fact::UpgradeBegan { token: by.token, holder: site.clone() });
+                self.note(
+                    Some(site),
+                    Some(by),
+                    Fact::UpgradeBegan { token: by.token, migrating_node: site.clone() },
+                );
             }
             Some(session) => {
                 self.log_out(session);

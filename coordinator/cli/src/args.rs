@@ -30,7 +30,7 @@ pub struct Cli {
     pub place: Where,
     /// What to do.
     #[command(subcommand)]
-    pub command: Command,
+    pub command: CliCommand,
 }
 
 impl Cli {
@@ -137,8 +137,7 @@ Exit codes: 0 done or nothing to do, 1 error, 2 changes planned or warnings, 3 b
 
 /// Everything there is to ask for.
 #[derive(Debug, Subcommand)]
-#[allow(missing_docs, reason = "the documentation of each is its help, which stands with its arguments")]
-pub enum Command {
+pub enum CliCommand {
     #[cfg(unix)]
     Demo(cmd::demo::Args),
     Discover(cmd::discover::Args),
@@ -172,7 +171,7 @@ pub enum Command {
     Restore(cmd::restore::Args),
     Rollback(cmd::rollback::Args),
     #[command(name = "changes")]
-    Owed(cmd::owed::Args),
+    Changes(cmd::changes::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),
     Backup(cmd::backup::Args),
@@ -208,7 +207,7 @@ pub enum Command {
     #[command(hide = true)]
     DemoPart {
         #[command(subcommand)]
-        part: lockkeeper_demo::part::Part,
+        part: lockkeeper_demo::part::DemoProcess,
     },
     /// Answers the requests of `discover` and `setup`, which start it over ssh.
     #[cfg(unix)]
@@ -225,7 +224,7 @@ pub enum Command {
 
 /// For commands that show a view.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Reading {
+pub struct ViewOptions {
     /// Print JSON, with documented and stable keys (`docs/reference/scripting.md`).
     #[arg(long)]
     pub json: bool,

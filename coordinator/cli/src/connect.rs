@@ -236,7 +236,7 @@ impl Session {
             ViewKind::Status => "read the status",
             ViewKind::History => "read the history",
             ViewKind::Members => "read the members",
-            ViewKind::Owed => "read the temporary changes",
+            ViewKind::Changes => "read the temporary changes",
             ViewKind::Locks => "read the locks",
             ViewKind::Doctor => "run the diagnosis",
             ViewKind::Cluster => "read the cluster file",

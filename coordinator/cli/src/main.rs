@@ -36,11 +36,11 @@ fn main() -> ExitCode {
     };
     match cli.command {
         #[cfg(unix)]
-        args::Command::DemoPart { part } => part.run(),
-        args::Command::StepRunner { args } => lockkeeper_adapters::step_runner_main(args),
+        args::CliCommand::DemoPart { part } => part.run(),
+        args::CliCommand::StepRunner { args } => lockkeeper_adapters::step_runner_main(args),
         // Its service manager calls before there may be a runtime.
         #[cfg(windows)]
-        args::Command::Agent(args) if args.is_service() => args.serve(),
+        args::CliCommand::Agent(args) if args.is_service() => args.serve(),
         command => cmd::run(cli.place, cli.verbose, command),
     }
 }

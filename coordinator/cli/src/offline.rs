@@ -17,7 +17,7 @@ use std::{
 
 /// Where the state comes from.
 #[derive(Debug, Clone, Serialize)]
-pub struct Source {
+pub struct StateSource {
     /// The data directory.
     pub data: PathBuf,
     /// The node's name, by its identity file; empty if that cannot be read.
@@ -33,9 +33,9 @@ pub struct Source {
 }
 
 /// The state in one data directory, at both lengths of its log.
-pub struct Left {
+pub struct OfflineState {
     /// Where it comes from.
-    pub source: Source,
+    pub source: StateSource,
     /// Known to be committed.
     pub committed: Arc<State>,
     /// Everything the node holds.
@@ -43,7 +43,7 @@ pub struct Left {
 }
 
 /// Reads a data directory. `LK7401` when there is no store, `LK7402` when it cannot be read.
-pub fn read(data: &Path) -> Result<Left, CliError> {
+pub fn read(data: &Path) -> Result<OfflineState, CliError> {
     let path = data.join("raft.redb");
     let unread = |reason: String| CliError::StoreUnread { path: path.clone(), reason };
     let meta = std::fs::metadata(&path).map_err(|error| match error.kind() {
@@ -66,7 +66,7 @@ pub fn read(data: &Path) -> Result<Left, CliError> {
         .map(|identity| identity.name.to_string())
         .unwrap_or_default();
     let written = meta.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    let source = Source {
+    let source = StateSource {
         data: data.to_owned(),
         node,
         group: offline.marker.cluster.0.clone(),
@@ -74,7 +74,7 @@ pub fn read(data: &Path) -> Result<Left, CliError> {
         log_end: offline.last_log.map(|last| format!("{}.{}", last.term, last.index)).unwrap_or_default(),
         written: written.map_or(0, |at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX)),
     };
-    Ok(Left { source, committed, last })
+    Ok(OfflineState { source, committed, last })
 }
 
 /// An error with its causes on one line.

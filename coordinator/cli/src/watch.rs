@@ -45,12 +45,12 @@ pub enum Update {
 }
 
 /// A running watch; dropped, it ends.
-pub struct Watch {
+pub struct RolloutWatch {
     updates: mpsc::Receiver<Update>,
     task: AbortHandle,
 }
 
-impl Watch {
+impl RolloutWatch {
     /// Starts following; nothing older than `floor` is shown.
     pub fn start(session: &Session, floor: LogIndex) -> Self {
         let (sender, updates) = mpsc::channel(QUEUE);
@@ -74,7 +74,7 @@ impl Watch {
     }
 }
 
-impl Drop for Watch {
+impl Drop for RolloutWatch {
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -90,8 +90,8 @@ fn succeeds(fault: &str) {
     fault_is_told(fault, &result);
     assert_eq!(of_the_demo(&keep), Vec::<String>::new(), "nothing may outlive the demo");
 
-    let judged = oracle(&keep);
-    assert!(judged.status.success(), "{fault}: {}", shown(&judged));
+    let verdict = oracle(&keep);
+    assert!(verdict.status.success(), "{fault}: {}", shown(&verdict));
     if fault == "kill-leader" {
         wrong_figures_are_noticed(&keep, result);
     }
@@ -121,13 +121,13 @@ fn wrong_figures_are_noticed(keep: &Path, mut result: Value) {
     }
     result["fault"]["landed"] = false.into();
     std::fs::write(keep.join("result.json"), result.to_string()).unwrap();
-    let judged = oracle(keep);
-    assert!(!judged.status.success(), "{}", shown(&judged));
-    let table = String::from_utf8_lossy(&judged.stdout);
+    let verdict = oracle(keep);
+    assert!(!verdict.status.success(), "{}", shown(&verdict));
+    let table = String::from_utf8_lossy(&verdict.stdout);
     for key in ["wall_ms", "critical_path_ms", "overhead_ratio", "leader_changes", "fault.landed"] {
         let row = table.lines().find(|line| line.split_whitespace().next() == Some(key));
         let noticed = row.is_some_and(|row| row.ends_with("DIFFERS"));
-        assert!(noticed, "a wrong {key} was not noticed: {}", shown(&judged));
+        assert!(noticed, "a wrong {key} was not noticed: {}", shown(&verdict));
     }
 }
 
@@ -186,8 +186,8 @@ fn a_migration_that_fails_is_rolled_back_and_no_request_fails() {
     assert_eq!(result["requests"]["ok"], result["requests"]["total"], "{result:#}");
     assert!(result["hold"]["held"].as_u64() > Some(0), "{result:#}");
     assert!(result["fault"]["during_step"].as_str().unwrap().contains("upgrade-database"), "{result:#}");
-    let judged = oracle(&keep);
-    assert!(judged.status.success(), "{}", shown(&judged));
+    let verdict = oracle(&keep);
+    assert!(verdict.status.success(), "{}", shown(&verdict));
 }
 
 #[test]

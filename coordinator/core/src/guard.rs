@@ -10,7 +10,7 @@ mod fingerprints;
 mod whose;
 
 pub use crate::rollout::Opening;
-pub use whose::{Asked, Heard, PATIENCE, Place, Whose, whose};
+pub use whose::{AddressLocation, Asked, Heard, PATIENCE, Whose, whose};
 
 use crate::{
     ids::DatabaseName,
@@ -33,7 +33,7 @@ pub const OPEN_MAX: Millis = Millis::from_secs(24 * 3600);
 
 /// This node's identity, compared with this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Identity {
+pub enum IdentityMatch {
     /// There is none: no agent was ever enrolled here, or its package was purged.
     None,
     /// The same machine, and nobody else lives under its name as far as this host knows.
@@ -46,7 +46,7 @@ pub enum Identity {
 
 /// What a rollout means for this member's application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum MemberStanding {
     /// No rollout is active.
     Idle,
     /// One is, and it has not touched this member's application.
@@ -94,11 +94,11 @@ pub enum Databases {
 
 /// Everything that was seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Seen {
+pub struct GuardFacts {
     /// This node's identity.
-    pub identity: Identity,
+    pub identity: IdentityMatch,
     /// What a rollout means for this member.
-    pub standing: Standing,
+    pub standing: MemberStanding,
     /// Whose word that is.
     pub knowledge: Knowledge,
     /// What was read of the databases.
@@ -109,7 +109,7 @@ pub struct Seen {
 
 /// May it start?
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verdict {
+pub enum GuardVerdict {
     /// Yes.
     Allow(Reason),
     /// Yes, and somebody should look.
@@ -118,19 +118,19 @@ pub enum Verdict {
     Refuse(Reason),
 }
 
-impl Verdict {
+impl GuardVerdict {
     /// Why.
     pub const fn reason(self) -> Reason {
         match self {
-            Verdict::Allow(reason) | Verdict::Warn(reason) | Verdict::Refuse(reason) => reason,
+            GuardVerdict::Allow(reason) | GuardVerdict::Warn(reason) | GuardVerdict::Refuse(reason) => reason,
         }
     }
 
     /// Whether the application starts.
     pub const fn starts(self) -> bool {
         match self {
-            Verdict::Allow(_) | Verdict::Warn(_) => true,
-            Verdict::Refuse(_) => false,
+            GuardVerdict::Allow(_) | GuardVerdict::Warn(_) => true,
+            GuardVerdict::Refuse(_) => false,
         }
     }
 }
@@ -208,50 +208,56 @@ impl Reason {
 }
 
 /// The decision, in the order of the table in `docs/how-to/boot-guard.md`.
-pub const fn guard(seen: Seen) -> Verdict {
+pub const fn guard(seen: GuardFacts) -> GuardVerdict {
     match seen.identity {
-        Identity::Suspicious => return Verdict::Refuse(Reason::Identity),
-        Identity::None => return Verdict::Allow(Reason::NoAgent),
-        Identity::Isolated => return Verdict::Warn(Reason::Isolated),
-        Identity::InOrder => {}
+        IdentityMatch::Suspicious => return GuardVerdict::Refuse(Reason::Identity),
+        IdentityMatch::None => return GuardVerdict::Allow(Reason::NoAgent),
+        IdentityMatch::Isolated => return GuardVerdict::Warn(Reason::Isolated),
+        IdentityMatch::InOrder => {}
     }
     // A clone is not opened by this: that needs its isolation proven or lifted.
     if seen.opened {
-        return Verdict::Warn(Reason::Opened);
+        return GuardVerdict::Warn(Reason::Opened);
     }
     match (seen.standing, seen.knowledge) {
-        (Standing::Stopped, _) => return Verdict::Refuse(Reason::Stopped),
-        (Standing::Excluded, _) => return Verdict::Refuse(Reason::Excluded),
+        (MemberStanding::Stopped, _) => return GuardVerdict::Refuse(Reason::Stopped),
+        (MemberStanding::Excluded, _) => return GuardVerdict::Refuse(Reason::Excluded),
         // The rollout knows what it starts, on which schema, and who holds a grant meanwhile.
-        (Standing::Starting, Knowledge::Committed) => return Verdict::Allow(Reason::Committed),
-        (Standing::Idle | Standing::Untouched | Standing::Starting | Standing::Started, _) => {}
+        (MemberStanding::Starting, Knowledge::Committed) => return GuardVerdict::Allow(Reason::Committed),
+        (
+            MemberStanding::Idle
+            | MemberStanding::Untouched
+            | MemberStanding::Starting
+            | MemberStanding::Started,
+            _,
+        ) => {}
     }
     match (seen.databases, seen.knowledge) {
         // What the rollout has started again may be started again by its supervisor while another database is upgraded.
-        (Databases::Busy, Knowledge::Committed) if matches!(seen.standing, Standing::Started) => {
-            Verdict::Allow(Reason::Committed)
+        (Databases::Busy, Knowledge::Committed) if matches!(seen.standing, MemberStanding::Started) => {
+            GuardVerdict::Allow(Reason::Committed)
         }
-        (Databases::Busy, _) => Verdict::Refuse(Reason::Busy),
-        (Databases::Unfit, _) => Verdict::Refuse(Reason::Unfit),
+        (Databases::Busy, _) => GuardVerdict::Refuse(Reason::Busy),
+        (Databases::Unfit, _) => GuardVerdict::Refuse(Reason::Unfit),
         // Somebody upgraded by hand or moved a server, with everybody there: only a plan's word counts against that.
-        (Databases::Unlike, Knowledge::Committed) => Verdict::Warn(Reason::Unlike),
-        (Databases::Unlike, _) => Verdict::Refuse(Reason::Unlike),
+        (Databases::Unlike, Knowledge::Committed) => GuardVerdict::Warn(Reason::Unlike),
+        (Databases::Unlike, _) => GuardVerdict::Refuse(Reason::Unlike),
         (Databases::Unread | Databases::Fit | Databases::NeverSeen, Knowledge::Committed) => {
-            Verdict::Allow(Reason::Committed)
+            GuardVerdict::Allow(Reason::Committed)
         }
         (Databases::Fit, Knowledge::Young | Knowledge::Old | Knowledge::Nothing) => {
-            Verdict::Warn(Reason::Fits)
+            GuardVerdict::Warn(Reason::Fits)
         }
         (Databases::Unread | Databases::NeverSeen, Knowledge::Young) => match seen.standing {
-            Standing::Idle => Verdict::Warn(Reason::LastKnown),
-            Standing::Untouched
-            | Standing::Stopped
-            | Standing::Starting
-            | Standing::Started
-            | Standing::Excluded => Verdict::Refuse(Reason::Unknown),
+            MemberStanding::Idle => GuardVerdict::Warn(Reason::LastKnown),
+            MemberStanding::Untouched
+            | MemberStanding::Stopped
+            | MemberStanding::Starting
+            | MemberStanding::Started
+            | MemberStanding::Excluded => GuardVerdict::Refuse(Reason::Unknown),
         },
         (Databases::Unread | Databases::NeverSeen, Knowledge::Old | Knowledge::Nothing) => {
-            Verdict::Refuse(Reason::Unknown)
+            GuardVerdict::Refuse(Reason::Unknown)
         }
     }
 }
@@ -268,9 +274,9 @@ pub const fn age(now: u64, word: u64) -> Knowledge {
 
 /// What a rollout means for the application of `me`: the last thing that was done with its service. Over a view,
 /// because that is what an agent answers; the state on a disk is made one first.
-pub fn standing(rollout: Option<&RolloutView>, me: &str) -> Standing {
+pub fn standing(rollout: Option<&RolloutView>, me: &str) -> MemberStanding {
     let Some(rollout) = rollout.filter(|r| !r.state.is_final()) else {
-        return Standing::Idle;
+        return MemberStanding::Idle;
     };
     let of_mine = |step: &&StepView| {
         step.target == me && matches!(step.kind(), Some(ActionKind::StopService | ActionKind::StartService))
@@ -278,13 +284,13 @@ pub fn standing(rollout: Option<&RolloutView>, me: &str) -> Standing {
     let when = |step: &StepView| step.began.or(step.ended);
     let begun = rollout.steps.iter().filter(of_mine).filter_map(|step| Some((when(step)?, step.id, step)));
     let Some((_, _, last)) = begun.max_by_key(|(when, id, _)| (*when, *id)) else {
-        return Standing::Untouched;
+        return MemberStanding::Untouched;
     };
     match (last.kind(), last.state) {
-        (Some(ActionKind::StartService), StepState::Assigned) => Standing::Starting,
-        (Some(ActionKind::StartService), StepState::Done) => Standing::Started,
+        (Some(ActionKind::StartService), StepState::Assigned) => MemberStanding::Starting,
+        (Some(ActionKind::StartService), StepState::Done) => MemberStanding::Started,
         // A start that failed left it stopped, or half started; a stop that failed may have stopped it.
-        _ => Standing::Stopped,
+        _ => MemberStanding::Stopped,
     }
 }
 

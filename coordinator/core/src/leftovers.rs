@@ -4,7 +4,7 @@ use crate::{
     ids::MemberName,
     profile::{
         Profile,
-        resolve::{Scope, Versions},
+        resolve::{TemplateScope, Versions},
     },
     spec::{ClusterSpec, DatabaseSpec, Engine},
     version::Version,
@@ -31,7 +31,7 @@ impl Places {
             Self { backups: backups.filter(|path| path.starts_with('/')).collect(), ..Self::default() };
         // No version is part of a store's path.
         if let (true, Ok(any)) = (spec.members.contains_key(host), "1".parse::<Version>()) {
-            let scope = Scope::new(profile, spec).of_member(host).with_versions(Versions {
+            let scope = TemplateScope::new(profile, spec).of_member(host).with_versions(Versions {
                 from: &any,
                 to: &any,
                 version: &any,
@@ -51,14 +51,14 @@ impl Places {
 
 /// A database server that holds a fencing table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Server {
+pub struct FencingServer {
     /// The first of its databases, which says how it is reached.
     pub access: DatabaseSpec,
     /// The names of all of this cluster's databases on it.
     pub databases: BTreeSet<String>,
 }
 
-impl Server {
+impl FencingServer {
     /// Each server of a cluster, once.
     pub fn all(spec: &ClusterSpec) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();

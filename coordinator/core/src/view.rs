@@ -28,18 +28,20 @@ pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
 };
 pub use locks::{ForeignLockView, LockView, LocksView, locks};
-pub use temporary::{GrantView, OwedView};
+pub use temporary::{ChangeView, GrantView};
 pub use trust::{AuthorityView, OperatorView, RollOverView, TrustView, trust};
 
 use crate::{
     ids::{LogIndex, MemberName},
-    plan::{ActionKind, OwedKey, Phase},
-    rollout::{Exclusion, Facts, Opening, Rollout, State, Why, command::HaltCause, state::Owed, why},
+    plan::{ActionKind, ChangeKey, Phase},
+    rollout::{
+        Exclusion, Facts, Opening, Rollout, State, Why, command::HaltCause, state::TemporaryChange, why,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use step::step_view;
-use temporary::{grant, owed};
+use temporary::{change_view, grant};
 
 /// Whose knowledge a view shows, and how old it is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,7 +238,8 @@ pub struct RolloutView {
     /// Grants by database.
     pub grant: BTreeMap<String, GrantView>,
     /// Everything that was changed, with its state.
-    pub owed: Vec<OwedView>,
+    #[serde(rename = "owed")]
+    pub temporary_changes: Vec<ChangeView>,
     /// What waits and why.
     pub why: Vec<Why>,
     /// Estimated milliseconds of the steps that are not settled, serial ones added up.
@@ -383,7 +386,7 @@ fn without(rollout: &Rollout) -> BTreeMap<String, String> {
     });
     let excluded = rollout
         .excluded_unasked()
-        .map(|member| (member.to_string(), crate::rollout::closing::way_back_in(rollout, member)));
+        .map(|member| (member.to_string(), crate::rollout::closing::rollback_in(rollout, member)));
     aside.chain(excluded).collect()
 }
 
@@ -394,7 +397,9 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let open = way.iter().copied().filter(|s| !rollout.is_settled(s.id));
     let steps: Vec<StepView> = rollout.plan.every_step().map(|s| step_view(rollout, s)).collect();
     // Whoever was out before stays out, and ends no outage.
-    let stays_out = |target: &str| rollout.owed.get(&OwedKey(target.to_owned())).is_some_and(Owed::was_out);
+    let stays_out = |target: &str| {
+        rollout.temporary_changes.get(&ChangeKey(target.to_owned())).is_some_and(TemporaryChange::was_out)
+    };
     let admitted = steps
         .iter()
         .filter(|s| s.is(ActionKind::Admit) && s.state == StepState::Done && !stays_out(&s.target));
@@ -426,7 +431,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             },
         }),
         no_automatic_rollback: match crate::rollout::automatic::stage(rollout) {
-            Some(crate::rollout::automatic::Stage::Declined(reason)) => Some(reason),
+            Some(crate::rollout::automatic::PolicyStage::Declined(reason)) => Some(reason),
             _ => None,
         },
         responses: None,
@@ -457,7 +462,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .or(admitted.filter_map(|s| s.ended).min())
             .filter(|_| rollout.plan.strategy.stops_all_members()),
         grant: rollout.grants.iter().map(|(d, g)| (d.to_string(), grant(g))).collect(),
-        owed: rollout.owed.iter().map(|(k, o)| owed(&k.0, o)).collect(),
+        temporary_changes: rollout.temporary_changes.iter().map(|(k, o)| change_view(&k.0, o)).collect(),
         why: Vec::new(),
         forecast: open.map(|s| s.estimate.0).sum(),
         steps,

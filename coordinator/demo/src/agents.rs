@@ -4,9 +4,9 @@ use super::{
     cluster_file::{self, CLUSTER, Seat},
     commands::Typist,
     layout::Layout,
-    processes::{Processes, Role},
+    processes::{ProcessRole, Processes},
     say::Say,
-    session::{Connect, Session},
+    session::{Connect, DemoSession},
 };
 use anyhow::{Context as _, bail};
 use lockkeeper_core::{
@@ -57,7 +57,7 @@ pub struct Agents<'a> {
 
 impl Agents<'_> {
     /// From nothing to a group of all members that knows the cluster file. Answers ways to all of them, as the operator.
-    pub async fn found(&self) -> anyhow::Result<Box<dyn Session>> {
+    pub async fn found(&self) -> anyhow::Result<Box<dyn DemoSession>> {
         let Some((first, others)) = self.seats.split_first() else { bail!("a cluster has members") };
         for seat in self.seats {
             let directory = self.layout.agent(&seat.member);
@@ -108,16 +108,16 @@ impl Agents<'_> {
         self.say.command(&format!("agent run --config ../agents/{member}/agent.toml &"));
         let mut command = Command::new(self.program);
         command.args(["agent", "run", "--config"]).arg(config).stdin(Stdio::null());
-        self.processes.start(Role::Agent(member.clone()), &mut command, &self.layout.agent_log(member))
+        self.processes.start(ProcessRole::Agent(member.clone()), &mut command, &self.layout.agent_log(member))
     }
 
-    fn session(&self, context: &std::path::Path) -> anyhow::Result<Box<dyn Session>> {
+    fn session(&self, context: &std::path::Path) -> anyhow::Result<Box<dyn DemoSession>> {
         (self.connect)(context).with_context(|| format!("cannot use {}", context.display()))
     }
 
     async fn until(
         &self,
-        session: &dyn Session,
+        session: &dyn DemoSession,
         what: &str,
         done: impl Fn(&StatusView) -> bool,
     ) -> anyhow::Result<()> {
@@ -128,11 +128,9 @@ impl Agents<'_> {
                 Ok(view) => serde_json::to_string(&view.members).unwrap_or_default(),
                 Err(error) => format!("{error:#}"),
             };
-            if let Some((seat, status)) = self
-                .seats
-                .iter()
-                .find_map(|seat| Some((seat, self.processes.ended(&Role::Agent(seat.member.clone()))?)))
-            {
+            if let Some((seat, status)) = self.seats.iter().find_map(|seat| {
+                Some((seat, self.processes.ended(&ProcessRole::Agent(seat.member.clone()))?))
+            }) {
                 let log = self.layout.agent_log(&seat.member);
                 bail!("the agent of {} ended with {status}; {}", seat.member, tail(&log));
             }
@@ -143,7 +141,7 @@ impl Agents<'_> {
         }
     }
 
-    async fn status(&self, session: &dyn Session) -> anyhow::Result<StatusView> {
+    async fn status(&self, session: &dyn DemoSession) -> anyhow::Result<StatusView> {
         let agents = session.agents();
         let agent = agents.first().context("no connection to the group")?;
         let answer = tokio::time::timeout(Duration::from_secs(5), agent.view(ViewKind::Status, false));

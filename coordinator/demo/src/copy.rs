@@ -8,7 +8,7 @@ use super::{
     fault::{FaultKind, FaultReport, Nemesis},
     layout::Layout,
     ports::Ports,
-    processes::Role,
+    processes::ProcessRole,
 };
 use anyhow::Context as _;
 use lockkeeper_core::ids::MemberName;
@@ -82,7 +82,7 @@ pub async fn act(nemesis: &Nemesis<'_>) -> anyhow::Result<FaultReport> {
     let mut command = Command::new(agents.program);
     command.args(["agent", "run", "--config"]).arg(&config).stdin(Stdio::null());
     let injected_at = unix_ms();
-    agents.processes.start(Role::Copy(member.clone()), &mut command, &log)?;
+    agents.processes.start(ProcessRole::Copy(member.clone()), &mut command, &log)?;
     agents.say.line(&format!(
         "! the data directory of {member}'s agent is copied, and a second agent runs on the copy"
     ));
@@ -104,7 +104,7 @@ pub async fn act(nemesis: &Nemesis<'_>) -> anyhow::Result<FaultReport> {
 }
 
 /// Adds what the copy's files say, once it has ended.
-pub fn judged(layout: &Layout, mut fault: FaultReport) -> anyhow::Result<FaultReport> {
+pub fn completed_report(layout: &Layout, mut fault: FaultReport) -> anyhow::Result<FaultReport> {
     let (Some(member), Some(copy)) = (&fault.victim, &mut fault.copy) else { return Ok(fault) };
     let (store, acts) = changes(layout, member)?;
     (copy.votes, copy.application_starts) = (store, acts);

@@ -7,7 +7,7 @@ use super::{
     copy::{self, CopyReport},
     evidence::app_events,
     fault_upgrader::Strike,
-    processes::Role,
+    processes::ProcessRole,
     relay::Relays,
     sight::{Lead, Leaders},
 };
@@ -147,7 +147,7 @@ impl FaultReport {
 
     /// Compares its moment with the upgrade's, by the log of the application that upgraded, and with the steps'.
     #[must_use]
-    pub fn judged(mut self, upgrade: Option<(u64, u64)>, steps: &[StepView]) -> Self {
+    pub fn compared_with(mut self, upgrade: Option<(u64, u64)>, steps: &[StepView]) -> Self {
         // Who struck an upgrader noted the step: at the end its record is of the last attempt.
         self.during_step = self.during_step.take().or_else(|| under_way(steps, self.injected_at?));
         self.landed = match (self.injected_at, upgrade) {
@@ -217,7 +217,7 @@ impl Nemesis<'_> {
         }
         let before = self.leaders.newest().context("no leader is known")?;
         let victim = MemberName::new(before.leader.as_str()).context("the leader has no name")?;
-        let role = Role::Agent(victim.clone());
+        let role = ProcessRole::Agent(victim.clone());
         if signal == Signal::KILL {
             self.agents.processes.kill(&role)?;
         } else {
@@ -309,7 +309,7 @@ mod tests {
     use super::*;
 
     fn at(injected_at: Option<u64>, upgrade: Option<(u64, u64)>) -> FaultReport {
-        FaultReport { injected_at, ..FaultReport::of(FaultKind::KillLeader, "x") }.judged(upgrade, &[])
+        FaultReport { injected_at, ..FaultReport::of(FaultKind::KillLeader, "x") }.compared_with(upgrade, &[])
     }
 
     #[test]
@@ -321,6 +321,6 @@ mod tests {
         {
             assert!(at(injected, upgrade).missed(), "{injected:?} {upgrade:?}");
         }
-        assert!(!FaultReport::nothing().judged(None, &[]).missed());
+        assert!(!FaultReport::nothing().compared_with(None, &[]).missed());
     }
 }

@@ -6,7 +6,7 @@ use super::{
     clock::unix_ms,
     cluster_file::CLUSTER,
     fault::{FaultKind, FaultReport, Nemesis},
-    processes::Role,
+    processes::ProcessRole,
 };
 use anyhow::Context as _;
 use lockkeeper_core::{
@@ -21,7 +21,7 @@ use std::time::Duration;
 const SHOWN: Duration = Duration::from_secs(10);
 
 /// For the holder to be given up, shut out and judged: 2 s of silence, the proof, and a machine that is busy.
-const SHUT_OUT: Duration = Duration::from_secs(60);
+const LOCKED_OUT: Duration = Duration::from_secs(60);
 
 /// The demo's only database.
 const DATABASE: &str = "main";
@@ -50,7 +50,7 @@ impl Strike {
 impl Nemesis<'_> {
     /// Does it. A stopped or cut off upgrader is let go again by [`Self::mend`].
     fn strike(&self, strike: Strike, victim: &MemberName) -> anyhow::Result<()> {
-        let (role, processes) = (Role::Agent(victim.clone()), self.agents.processes);
+        let (role, processes) = (ProcessRole::Agent(victim.clone()), self.agents.processes);
         let signal = match strike {
             Strike::Kill => Signal::KILL,
             Strike::Stop => Signal::STOP,
@@ -76,7 +76,7 @@ impl Nemesis<'_> {
             Strike::Kill => self.agents.start(victim),
             Strike::Stop => {
                 processes.signal_steps(victim, Signal::CONT)?;
-                processes.signal(&Role::Agent(victim.clone()), Signal::CONT)
+                processes.signal(&ProcessRole::Agent(victim.clone()), Signal::CONT)
             }
             Strike::Cut => {
                 self.relays.context("there is no relay between the agents")?.heal();
@@ -142,8 +142,8 @@ impl Nemesis<'_> {
             let rollout = view.rollout.as_ref().filter(|rollout| rollout.state == RolloutState::Halted)?;
             rollout.grant.get(DATABASE).filter(|grant| grant.state == AttemptState::Closed).cloned()
         };
-        let found = self.until_shown(SHUT_OUT, closed).await;
-        found.with_context(|| format!("the migrating node was not locked out within {SHUT_OUT:?}"))
+        let found = self.until_shown(LOCKED_OUT, closed).await;
+        found.with_context(|| format!("the migrating node was not locked out within {LOCKED_OUT:?}"))
     }
 
     /// What a view shows, as soon as one does; none after `limit`, or when nobody watches any more.

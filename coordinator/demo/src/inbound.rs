@@ -37,10 +37,10 @@ const LINGER: Duration = Duration::from_millis(600);
 const END_LIMIT: Duration = Duration::from_secs(12);
 
 /// A whole answer.
-pub type Reply = Response<Full<Bytes>>;
+pub type HttpReply = Response<Full<Bytes>>;
 
 /// Answers with JSON.
-pub fn json(status: StatusCode, value: &impl Serialize) -> Reply {
+pub fn json(status: StatusCode, value: &impl Serialize) -> HttpReply {
     let body = serde_json::to_vec(value).unwrap_or_default();
     let mut reply = Response::new(Full::new(Bytes::from(body)));
     *reply.status_mut() = status;
@@ -49,7 +49,7 @@ pub fn json(status: StatusCode, value: &impl Serialize) -> Reply {
 }
 
 /// Answers with one line of text.
-pub fn text(status: StatusCode, line: &str) -> Reply {
+pub fn text(status: StatusCode, line: &str) -> HttpReply {
     let mut reply = Response::new(Full::new(Bytes::from(format!("{line}\n"))));
     *reply.status_mut() = status;
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
@@ -57,7 +57,7 @@ pub fn text(status: StatusCode, line: &str) -> Reply {
 }
 
 /// Reads a request's body of at most [`BODY_MAX`] bytes, or says with which answer to refuse it.
-pub async fn read_body(body: Incoming) -> Result<Bytes, Reply> {
+pub async fn read_body(body: Incoming) -> Result<Bytes, HttpReply> {
     match Limited::new(body, BODY_MAX).collect().await {
         Ok(whole) => Ok(whole.to_bytes()),
         Err(error) if error.is::<http_body_util::LengthLimitError>() => {
@@ -72,7 +72,7 @@ pub async fn read_body(body: Incoming) -> Result<Bytes, Reply> {
 pub async fn serve<F, A>(listener: TcpListener, stop: Stop, answer: F) -> std::io::Result<()>
 where
     F: Fn(SocketAddr, Request<Incoming>) -> A + Clone + Send + Sync + 'static,
-    A: Future<Output = Reply> + Send + 'static,
+    A: Future<Output = HttpReply> + Send + 'static,
 {
     let mut connections = JoinSet::new();
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
@@ -123,7 +123,7 @@ async fn accept(
 async fn connection<F, A>(stream: TcpStream, peer: SocketAddr, stop: Stop, answer: F)
 where
     F: Fn(SocketAddr, Request<Incoming>) -> A,
-    A: Future<Output = Reply>,
+    A: Future<Output = HttpReply>,
 {
     // Without it small answers wait for the peer's delayed acknowledgement.
     let _ = stream.set_nodelay(true);

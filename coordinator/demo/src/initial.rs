@@ -5,10 +5,10 @@ use super::{
     cluster_file::{self, BACKEND, Seat, Versions},
     evidence,
     layout::Layout,
-    processes::{Processes, Role},
+    processes::{ProcessRole, Processes},
 };
 use anyhow::{Context as _, bail};
-use lockkeeper_adapters::{Settings, SystemHost};
+use lockkeeper_adapters::{HostSettings, SystemHost};
 use lockkeeper_agent::{
     host::{Host as _, Work},
     isolation::Rules,
@@ -45,7 +45,7 @@ const RATE: &str = "120";
 const WARM_UP_REQUESTS: usize = 60;
 
 /// The installed system.
-pub struct Installed<'a> {
+pub struct InstalledSystem<'a> {
     /// Where everything lies.
     pub layout: &'a Layout,
     /// Members.
@@ -64,7 +64,7 @@ pub struct Installed<'a> {
     pub fails: bool,
 }
 
-impl Installed<'_> {
+impl InstalledSystem<'_> {
     /// Releases, the database and its link, and version 1.0 on every host.
     pub async fn install(&self) -> anyhow::Result<()> {
         let Versions { from, to } = self.versions;
@@ -93,7 +93,7 @@ impl Installed<'_> {
     /// The members' applications, each started by the means its agent will stop it with.
     pub async fn start_members(&self) -> anyhow::Result<()> {
         for seat in self.seats {
-            let host = SystemHost::new(Settings {
+            let host = SystemHost::new(HostSettings {
                 data_dir: self.layout.agent_data(&seat.member),
                 member: seat.member.clone(),
                 program: self.program.clone(),
@@ -152,7 +152,11 @@ impl Installed<'_> {
             .arg(self.layout.balancer_log())
             .args(self.seats.iter().map(|seat| format!("--server={}={}", seat.member, seat.app)))
             .stdin(Stdio::piped());
-        self.processes.start(Role::Balancer, &mut command, &self.layout.root().join("balancer.err"))?;
+        self.processes.start(
+            ProcessRole::Balancer,
+            &mut command,
+            &self.layout.root().join("balancer.err"),
+        )?;
         let log = self.layout.balancer_log();
         for Seat { member, .. } in self.seats {
             self.until(&format!("{member} to be up"), || up(&log, member)).await?;
@@ -168,7 +172,7 @@ impl Installed<'_> {
             .args(["--target", &self.front.to_string(), "--log"])
             .arg(self.layout.client_log())
             .stdin(Stdio::piped());
-        self.processes.start(Role::Client, &mut command, &self.layout.root().join("client.err"))?;
+        self.processes.start(ProcessRole::Client, &mut command, &self.layout.root().join("client.err"))?;
         let log = self.layout.client_log();
         self.until("users to be served", || has(&log, "\"status\":200", WARM_UP_REQUESTS)).await
     }
@@ -188,7 +192,7 @@ impl Installed<'_> {
     async fn until(&self, what: &str, done: impl Fn() -> bool) -> anyhow::Result<()> {
         let deadline = Instant::now() + LIMIT;
         while !done() {
-            for role in [Role::Balancer, Role::Client] {
+            for role in [ProcessRole::Balancer, ProcessRole::Client] {
                 if let Some(status) = self.processes.ended(&role) {
                     bail!("{role} ended with {status} while waiting for {what}");
                 }
@@ -224,7 +228,7 @@ fn work(member: &MemberName, version: &Version, service: ServiceSpec) -> Work {
         inputs: BTreeMap::new(),
         captured: None,
         grants: BTreeMap::new(),
-        owes: None,
+        makes_change: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
         expected: None,

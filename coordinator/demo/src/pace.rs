@@ -5,12 +5,12 @@ use std::{fs, time::Duration};
 
 /// Processor time of some processes: what they had, and how long they stood in line for it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Pace {
+pub struct ProcessorTime {
     had: Duration,
     waited: Duration,
 }
 
-impl Pace {
+impl ProcessorTime {
     /// Of these processes, all of their threads. One that is gone, or a kernel that does not count, adds nothing.
     pub fn of(pids: impl IntoIterator<Item = u32>) -> Self {
         let mut pace = Self::default();
@@ -42,10 +42,10 @@ impl Pace {
 }
 
 /// `/proc/PID/task/TID/schedstat`: nanoseconds on a processor, nanoseconds in line for one, turns.
-fn parse(text: &str) -> Option<Pace> {
+fn parse(text: &str) -> Option<ProcessorTime> {
     let mut numbers = text.split_ascii_whitespace().map(str::parse);
     let (had, waited) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
-    Some(Pace { had: Duration::from_nanos(had), waited: Duration::from_nanos(waited) })
+    Some(ProcessorTime { had: Duration::from_nanos(had), waited: Duration::from_nanos(waited) })
 }
 
 #[cfg(test)]
@@ -58,13 +58,13 @@ mod tests {
         let told = pace.busy().unwrap();
         assert!(told.ends_with("had a processor for 12 s and waited for one for 41 s"), "{told}");
         assert_eq!(parse("41000000000 12000000000 977\n").unwrap().busy(), None);
-        assert_eq!((parse(""), parse("x 1 2"), Pace::default().busy()), (None, None, None));
+        assert_eq!((parse(""), parse("x 1 2"), ProcessorTime::default().busy()), (None, None, None));
     }
 
     #[test]
     fn the_kernel_counts_this_process() {
-        let pace = Pace::of([std::process::id()]);
+        let pace = ProcessorTime::of([std::process::id()]);
         assert!(pace.had > Duration::ZERO, "{pace:?}");
-        assert_eq!(Pace::of([u32::MAX]), Pace::default());
+        assert_eq!(ProcessorTime::of([u32::MAX]), ProcessorTime::default());
     }
 }

@@ -8,12 +8,12 @@ use std::process::ExitCode;
 
 /// One process of the demo.
 #[derive(Debug, Subcommand)]
-pub enum Part {
+pub enum DemoProcess {
     /// The application that is upgraded: serve, migrate or seed its database.
     App {
         /// Which of them.
         #[command(subcommand)]
-        command: app::Command,
+        command: app::AppCommand,
     },
     /// The load balancer, with a subset of HAProxy's runtime commands on a unix socket.
     Balancer(balancer::Args),
@@ -33,20 +33,20 @@ pub enum Part {
     },
 }
 
-impl Part {
+impl DemoProcess {
     /// Runs the part until it ends; says on stderr why it failed.
     pub fn run(self) -> ExitCode {
         let outcome = match self {
-            Part::App { command } => command.run(),
-            Part::Balancer(args) => balancer::run(args),
-            Part::Client(args) => client::run(args),
-            Part::Ports { count } => ports::print(count),
-            Part::Figures { keep } => figures::print(&keep),
+            DemoProcess::App { command } => command.run(),
+            DemoProcess::Balancer(args) => balancer::run(args),
+            DemoProcess::Client(args) => client::run(args),
+            DemoProcess::Ports { count } => ports::print(count),
+            DemoProcess::Figures { keep } => figures::print(&keep),
         };
         outcome.unwrap_or_else(|error| {
             // Nothing is left to do when stderr itself is gone.
             let _ = writeln!(std::io::stderr(), "error: {error:#}");
-            match error.downcast_ref::<app::Refused>() {
+            match error.downcast_ref::<app::StartRefused>() {
                 Some(_) => ExitCode::from(app::EXIT_REFUSED),
                 None => ExitCode::FAILURE,
             }

@@ -3,9 +3,9 @@
 //! Own children are ended by their process group. Applications are detached and belong to nobody, as on a real host;
 //! they and the units of unfinished steps are found by the records that name process id and start time.
 
-use super::{layout::Layout, pace::Pace};
+use super::{layout::Layout, pace::ProcessorTime};
 use anyhow::Context as _;
-use lockkeeper_adapters::spawn::proc::{self, Identity};
+use lockkeeper_adapters::spawn::proc::{self, ProcessIdentity};
 use lockkeeper_core::ids::MemberName;
 use rustix::process::{Pid, Signal};
 use serde::Deserialize;
@@ -31,7 +31,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// A process of the demo, by what it is for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
+pub enum ProcessRole {
     /// The client; it goes first, so that nothing it meets is our ending.
     Client,
     /// A member's agent.
@@ -50,7 +50,7 @@ pub struct Processes {
 
 #[derive(Debug)]
 struct Inner {
-    children: Mutex<Vec<(Role, Child)>>,
+    children: Mutex<Vec<(ProcessRole, Child)>>,
     agents: Vec<(MemberName, PathBuf)>,
 }
 
@@ -58,8 +58,8 @@ struct Inner {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Recorded {
-    Application { leader: Identity },
-    Unit { runner: Identity },
+    Application { leader: ProcessIdentity },
+    Unit { runner: ProcessIdentity },
 }
 
 impl Processes {
@@ -73,7 +73,7 @@ impl Processes {
     }
 
     /// Starts a process in a group of its own, so that Ctrl-C reaches only the demo itself. It writes into `log`.
-    pub fn start(&self, role: Role, command: &mut Command, log: &Path) -> anyhow::Result<()> {
+    pub fn start(&self, role: ProcessRole, command: &mut Command, log: &Path) -> anyhow::Result<()> {
         let output = OpenOptions::new().create(true).append(true).mode(0o600).open(log);
         let output = output.with_context(|| format!("cannot open {}", log.display()))?;
         let errors = output.try_clone().with_context(|| format!("cannot open {}", log.display()))?;
@@ -84,12 +84,12 @@ impl Processes {
     }
 
     /// The process id of a role that runs.
-    pub fn pid(&self, role: &Role) -> Option<u32> {
+    pub fn pid(&self, role: &ProcessRole) -> Option<u32> {
         self.inner.children().iter().find(|(which, _)| which == role).map(|(_, child)| child.id())
     }
 
     /// Sends a signal to a role's process alone, not to what it started.
-    pub fn signal(&self, role: &Role, signal: Signal) -> anyhow::Result<()> {
+    pub fn signal(&self, role: &ProcessRole, signal: Signal) -> anyhow::Result<()> {
         let pid = self.pid(role).with_context(|| format!("{role} does not run"))?;
         let pid = known(pid).with_context(|| format!("{role} has no process id"))?;
         rustix::process::kill_process(pid, signal).with_context(|| format!("cannot send a signal to {role}"))
@@ -100,7 +100,7 @@ impl Processes {
         let data = self.inner.agents.iter().find(|(of, _)| of == member).map(|(_, data)| data);
         let data = data.with_context(|| format!("{member} has no agent"))?;
         let records = below(&data.join("spool"), "unit/started");
-        for runner in records.iter().filter_map(|path| recorded(path)).filter(Identity::lives) {
+        for runner in records.iter().filter_map(|path| recorded(path)).filter(ProcessIdentity::lives) {
             let others = proc::all().context("cannot list the processes")?;
             let others =
                 others.iter().filter(|p| p.session == runner.pid && p.pid != runner.pid).map(|p| p.pid);
@@ -112,28 +112,29 @@ impl Processes {
     }
 
     /// Kills a role's process and takes note of its end.
-    pub fn kill(&self, role: &Role) -> anyhow::Result<()> {
+    pub fn kill(&self, role: &ProcessRole) -> anyhow::Result<()> {
         let mut child = self.inner.take(role).with_context(|| format!("{role} does not run"))?;
         child.kill().and_then(|()| child.wait()).with_context(|| format!("cannot kill {role}"))?;
         Ok(())
     }
 
     /// How much processor time those that run had and waited for, the applications among them.
-    pub fn pace(&self) -> Pace {
+    pub fn pace(&self) -> ProcessorTime {
         let own: Vec<u32> = self.inner.children().iter().map(|(_, child)| child.id()).collect();
-        let detached = self.inner.detached().into_iter().filter(Identity::lives).map(|leader| leader.pid);
-        Pace::of(own.into_iter().chain(detached))
+        let detached =
+            self.inner.detached().into_iter().filter(ProcessIdentity::lives).map(|leader| leader.pid);
+        ProcessorTime::of(own.into_iter().chain(detached))
     }
 
     /// Whether a role's process ended by itself, and how.
-    pub fn ended(&self, role: &Role) -> Option<ExitStatus> {
+    pub fn ended(&self, role: &ProcessRole) -> Option<ExitStatus> {
         let mut children = self.inner.children();
         let (_, child) = children.iter_mut().find(|(which, _)| which == role)?;
         child.try_wait().ok().flatten()
     }
 
     /// Ends a role in good order: its stdin is closed, then SIGTERM, then SIGKILL.
-    pub fn end(&self, role: &Role) -> anyhow::Result<()> {
+    pub fn end(&self, role: &ProcessRole) -> anyhow::Result<()> {
         let Some(mut child) = self.inner.take(role) else { return Ok(()) };
         drop(child.stdin.take());
         let status = end(&mut child).with_context(|| format!("cannot end {role}"))?;
@@ -144,7 +145,7 @@ impl Processes {
     /// Ends a member's agent. This thread stays free meanwhile: an agent that goes waits for its callers to hear of it,
     /// and this process is one.
     pub async fn end_agent(&self, member: &MemberName) -> anyhow::Result<()> {
-        let role = Role::Agent(member.clone());
+        let role = ProcessRole::Agent(member.clone());
         if self.pid(&role).is_none() {
             return Ok(());
         }
@@ -162,31 +163,31 @@ impl Processes {
     }
 }
 
-impl std::fmt::Display for Role {
+impl std::fmt::Display for ProcessRole {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Role::Client => f.pad("the client"),
-            Role::Balancer => f.pad("the balancer"),
-            Role::Copy(member) => f.pad(&format!("the copy of {member}'s agent")),
-            Role::Agent(member) => f.pad(&format!("the agent of {member}")),
+            ProcessRole::Client => f.pad("the client"),
+            ProcessRole::Balancer => f.pad("the balancer"),
+            ProcessRole::Copy(member) => f.pad(&format!("the copy of {member}'s agent")),
+            ProcessRole::Agent(member) => f.pad(&format!("the agent of {member}")),
         }
     }
 }
 
 impl Inner {
     /// A panic while it was held left the list whole: every change is one push or remove.
-    fn children(&self) -> MutexGuard<'_, Vec<(Role, Child)>> {
+    fn children(&self) -> MutexGuard<'_, Vec<(ProcessRole, Child)>> {
         self.children.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn take(&self, role: &Role) -> Option<Child> {
+    fn take(&self, role: &ProcessRole) -> Option<Child> {
         let mut children = self.children();
         let place = children.iter().position(|(which, _)| which == role)?;
         Some(children.remove(place).1)
     }
 
     /// Applications and the units of unfinished steps, which are nobody's children here.
-    fn detached(&self) -> Vec<Identity> {
+    fn detached(&self) -> Vec<ProcessIdentity> {
         let mut records = Vec::new();
         for (_, data) in &self.agents {
             records.extend(below(&data.join("spool"), "unit/started"));
@@ -221,7 +222,7 @@ impl Drop for Inner {
             drop(child.stdin.take());
             // The client would wait for its held requests, and the upgrade go on meanwhile. A paused agent hears only SIGCONT.
             let signals: &[Signal] =
-                if *role == Role::Client { &[Signal::KILL] } else { &[Signal::TERM, Signal::CONT] };
+                if *role == ProcessRole::Client { &[Signal::KILL] } else { &[Signal::TERM, Signal::CONT] };
             for signal in signals {
                 let _gone_meanwhile =
                     known(child.id()).map(|pid| rustix::process::kill_process(pid, *signal));
@@ -260,7 +261,7 @@ fn known(pid: u32) -> Option<Pid> {
     Pid::from_raw(i32::try_from(pid).ok()?)
 }
 
-fn to_group(leader: &Identity, signal: Signal) -> io::Result<()> {
+fn to_group(leader: &ProcessIdentity, signal: Signal) -> io::Result<()> {
     match known(leader.pid).filter(|_| leader.lives()) {
         Some(pid) => Ok(rustix::process::kill_process_group(pid, signal)?),
         None => Ok(()),
@@ -273,7 +274,7 @@ fn below(parent: &Path, name: &str) -> Vec<PathBuf> {
     entries.map(|entry| entry.path().join(name)).filter(|path| path.exists()).collect()
 }
 
-fn recorded(path: &Path) -> Option<Identity> {
+fn recorded(path: &Path) -> Option<ProcessIdentity> {
     match serde_json::from_slice(&std::fs::read(path).ok()?).ok()? {
         Recorded::Application { leader } | Recorded::Unit { runner: leader } => Some(leader),
     }
@@ -330,7 +331,7 @@ mod tests {
 
         let outcome = std::panic::catch_unwind(|| {
             let processes = Processes::new(&layout, std::slice::from_ref(&member));
-            let (agent, client) = (Role::Agent(member.clone()), Role::Client);
+            let (agent, client) = (ProcessRole::Agent(member.clone()), ProcessRole::Client);
             processes.start(agent.clone(), &mut sleeper(), &log).unwrap();
             processes.start(client.clone(), &mut sleeper(), &log).unwrap();
             processes.signal(&agent, Signal::STOP).unwrap();
@@ -347,7 +348,7 @@ mod tests {
     #[test]
     fn a_record_of_another_process_ends_nobody() {
         let mut child = sleeper().process_group(0).spawn().unwrap();
-        let other = Identity { started: 1, ..proc::identity(child.id()).unwrap() };
+        let other = ProcessIdentity { started: 1, ..proc::identity(child.id()).unwrap() };
         to_group(&other, Signal::KILL).unwrap();
         assert_eq!(child.try_wait().unwrap(), None);
         child.kill().unwrap();

@@ -3,7 +3,7 @@
 use super::{
     fault::FaultKind,
     figures::{Figures, Lane},
-    result::{DemoResult, Outcome},
+    result::{DemoOutcome, DemoResult},
 };
 use std::path::Path;
 
@@ -23,11 +23,11 @@ pub fn text(result: &DemoResult, figures: &Figures, kept: Option<&Path>, busy: O
             result.members.len(),
             seconds(result.wall_ms),
             match result.state {
-                Outcome::Completed => "",
-                Outcome::Aborted => ": ABORTED",
-                Outcome::Restored => ": RESTORED",
-                Outcome::Halted => ": HALTED",
-                Outcome::Blocked => ": BLOCKED",
+                DemoOutcome::Completed => "",
+                DemoOutcome::Aborted => ": ABORTED",
+                DemoOutcome::Restored => ": RESTORED",
+                DemoOutcome::Halted => ": HALTED",
+                DemoOutcome::Blocked => ": BLOCKED",
             }
         ),
         String::new(),
@@ -95,7 +95,7 @@ fn summary(result: &DemoResult) -> Vec<String> {
         (Some(member), Some(token)) => format!("upgrader {member}, token {token} · {counts}"),
         (Some(member), None) => format!("upgrader {member} · {counts}"),
         // The counts come from the live database, and the restored one knows of no attempt.
-        (None, _) if result.state == Outcome::Restored => "the backup was restored".to_owned(),
+        (None, _) if result.state == DemoOutcome::Restored => "the backup was restored".to_owned(),
         (None, _) => format!("nobody upgraded · {counts}"),
     };
     let requests = &result.requests;
@@ -106,9 +106,9 @@ fn summary(result: &DemoResult) -> Vec<String> {
         .hold
         .map(|hold| format!(" · {} held for at most {}", hold.held, seconds(hold.longest_wait_ms)));
     let held = held.unwrap_or_default();
-    let owed = result.owed.len();
+    let change_count = result.temporary_changes.len();
     // The time of a step that has failed is not on the critical path, and is no coordination either.
-    let coordination = (result.state == Outcome::Completed).then(|| {
+    let coordination = (result.state == DemoOutcome::Completed).then(|| {
         let spent = hundredths(result.wall_ms.saturating_sub(result.critical_path_ms));
         format!(" · coordination {spent} of {}", seconds(result.wall_ms))
     });
@@ -125,7 +125,7 @@ fn summary(result: &DemoResult) -> Vec<String> {
         format!(
             "temporary changes {}, reverted {} · invariants {} checked, {violated} violated{}",
             result.changed,
-            result.changed - owed.min(result.changed),
+            result.changed - change_count.min(result.changed),
             result.invariants.checked,
             coordination.unwrap_or_default()
         ),

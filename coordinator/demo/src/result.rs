@@ -21,7 +21,7 @@ use serde::Serialize;
 /// How a demo ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum DemoOutcome {
     /// Every step is proven.
     Completed,
     /// It went back before the point of no return.
@@ -38,7 +38,7 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DemoResult {
     /// How it ended.
-    pub state: Outcome,
+    pub state: DemoOutcome,
     /// The members.
     pub members: Vec<MemberName>,
     /// From this version.
@@ -74,7 +74,8 @@ pub struct DemoResult {
     /// Settings that were changed.
     pub changed: usize,
     /// Those still owed.
-    pub owed: Vec<String>,
+    #[serde(rename = "owed")]
+    pub temporary_changes: Vec<String>,
     /// Acknowledged or seeded notes that are not there.
     pub rows_lost: u64,
     /// What the group waits for, if it did not come to an end.
@@ -105,15 +106,15 @@ pub struct ResultParts<'a> {
     pub invariants: CheckedInvariants,
 }
 
-impl Outcome {
+impl DemoOutcome {
     /// Of a rollout's state; one that still runs when nobody waits any longer is blocked.
     pub fn of(state: RolloutState) -> Self {
         match state {
-            RolloutState::Completed => Outcome::Completed,
-            RolloutState::Aborted => Outcome::Aborted,
-            RolloutState::Restored => Outcome::Restored,
-            RolloutState::Halted => Outcome::Halted,
-            _still_running => Outcome::Blocked,
+            RolloutState::Completed => DemoOutcome::Completed,
+            RolloutState::Aborted => DemoOutcome::Aborted,
+            RolloutState::Restored => DemoOutcome::Restored,
+            RolloutState::Halted => DemoOutcome::Halted,
+            _still_running => DemoOutcome::Blocked,
         }
     }
 }
@@ -129,9 +130,9 @@ impl DemoResult {
         let upgrader = figures.database.upgrader.clone();
         let granted =
             rollout.grant.values().find(|g| upgrader.as_ref().is_some_and(|u| u.as_str() == g.member));
-        let owed = rollout.owed.iter().filter(|owed| owed.state != ChangeState::Restored);
+        let changes = rollout.temporary_changes.iter().filter(|change| change.state != ChangeState::Restored);
         Self {
-            state: Outcome::of(rollout.state),
+            state: DemoOutcome::of(rollout.state),
             members: plan.bound.members.keys().cloned().collect(),
             from: plan.from.clone(),
             to: plan.to.clone(),
@@ -148,8 +149,8 @@ impl DemoResult {
             wall_ms,
             critical_path_ms,
             overhead_ratio: ratio(wall_ms, critical_path_ms),
-            changed: rollout.owed.len(),
-            owed: owed.map(|owed| owed.key.clone()).collect(),
+            changed: rollout.temporary_changes.len(),
+            temporary_changes: changes.map(|change| change.key.clone()).collect(),
             rows_lost: figures.database.rows_lost,
             why: rollout
                 .why
@@ -166,9 +167,9 @@ impl DemoResult {
         let mut all = Vec::new();
         let mut note = |wrong: bool, text: String| all.extend(wrong.then_some(text));
         let (end, upgrades) = if self.fault.kind == FaultKind::FailMigration {
-            (Outcome::Restored, 0)
+            (DemoOutcome::Restored, 0)
         } else {
-            (Outcome::Completed, 1)
+            (DemoOutcome::Completed, 1)
         };
         note(self.state != end, format!("the rollout ended {:?}", self.state).to_lowercase());
         for why in &self.why {
@@ -186,7 +187,10 @@ impl DemoResult {
         note(self.rows_lost > 0, format!("{} notes were lost", self.rows_lost));
         let failed = self.requests.failed_outside_outage;
         note(failed > 0, format!("{failed} requests failed outside the outage"));
-        note(!self.owed.is_empty(), format!("not reverted: {}", self.owed.join(", ")));
+        note(
+            !self.temporary_changes.is_empty(),
+            format!("not reverted: {}", self.temporary_changes.join(", ")),
+        );
         for violation in &self.invariants.violated {
             note(true, format!("{} violated: {}", violation.name, violation.found.join("; ")));
         }

@@ -10,18 +10,18 @@ use super::{
     evidence::{self, Evidence, Noted, tree_hash},
     fault::{FaultKind, FaultReport, Nemesis},
     figures::{self, Figures},
-    initial::Installed,
+    initial::InstalledSystem,
     invariants,
     layout::Layout,
     ports::Ports,
-    processes::{Processes, Role},
+    processes::{ProcessRole, Processes},
     progress,
     relay::Relays,
     report,
     result::{DemoResult, ResultParts},
     say::Say,
-    session::{Connect, Session},
-    sight::Sight,
+    session::{Connect, DemoSession},
+    sight::DemoWatch,
 };
 use anyhow::Context as _;
 use lockkeeper_core::{
@@ -136,7 +136,7 @@ async fn upgraded(
         connect,
         fault: wish.fault,
     };
-    let installed = Installed {
+    let installed = InstalledSystem {
         layout,
         seats,
         versions: &versions,
@@ -160,7 +160,7 @@ async fn upgraded(
         old_releases.insert(member.clone(), tree_hash(&layout.installed(member, &versions.from))?);
     }
 
-    let sight = Sight::begin(&*session);
+    let sight = DemoWatch::begin(&*session);
     let (plan, rollout) = applied(layout, &typist, &versions).await?;
     let (over, struck) = watch::channel(false);
     let nemesis = Nemesis {
@@ -176,7 +176,7 @@ async fn upgraded(
     );
     let (last, fault) = (last?, fault?);
     tokio::time::sleep(AFTERWARDS).await;
-    processes.end(&Role::Client)?;
+    processes.end(&ProcessRole::Client)?;
     let busy = processes.pace().busy();
     caught_up(&*session, last.stamp.applied).await;
     let leads = sight.leads();
@@ -185,15 +185,15 @@ async fn upgraded(
 
     drop(sight);
     for member in &members {
-        processes.end(&Role::Copy(member.clone()))?;
+        processes.end(&ProcessRole::Copy(member.clone()))?;
     }
     for member in &members {
         processes.end_agent(member).await?;
     }
     processes.end_detached()?;
-    processes.end(&Role::Balancer)?;
+    processes.end(&ProcessRole::Balancer)?;
     let noted = Noted { plan, rollout: rollout_of(&last)?, old_releases };
-    judge(layout, noted, &leads, fault, wish.keep.as_deref(), busy)
+    evaluate(layout, noted, &leads, fault, wish.keep.as_deref(), busy)
 }
 
 fn ports_for(members: u16, relayed: bool) -> anyhow::Result<Ports> {
@@ -239,7 +239,7 @@ async fn applied(
 }
 
 /// Waits until every agent knows the log up to `index`, or as long as that may take: the stores are compared later.
-async fn caught_up(session: &dyn Session, index: LogIndex) {
+async fn caught_up(session: &dyn DemoSession, index: LogIndex) {
     let deadline = Instant::now() + CATCH_UP;
     for agent in session.agents() {
         while Instant::now() < deadline {
@@ -257,7 +257,7 @@ async fn caught_up(session: &dyn Session, index: LogIndex) {
 }
 
 /// Leaves what the group says beside the logs.
-async fn keep_views(layout: &Layout, session: &dyn Session) -> anyhow::Result<()> {
+async fn keep_views(layout: &Layout, session: &dyn DemoSession) -> anyhow::Result<()> {
     for (kind, name) in [(ViewKind::Status, "status.json"), (ViewKind::History, "history.json")] {
         let json = session.view(kind).await?;
         super::agents::write(&layout.root().join(name), &json)?;
@@ -269,7 +269,7 @@ fn rollout_of(view: &StatusView) -> anyhow::Result<lockkeeper_core::view::Rollou
     view.rollout.clone().context("the group knows no rollout")
 }
 
-fn judge(
+fn evaluate(
     layout: &Layout,
     noted: Noted,
     leads: &[super::sight::Lead],
@@ -286,7 +286,10 @@ fn judge(
         figures: &evidence.figures,
         tokens: evidence.tokens(),
         late_writes: evidence::late_writes(&evidence),
-        fault: copy::judged(layout, fault.judged(evidence.upgrade_at(), &evidence.rollout.steps))?,
+        fault: copy::completed_report(
+            layout,
+            fault.compared_with(evidence.upgrade_at(), &evidence.rollout.steps),
+        )?,
         invariants: invariants::check(&evidence),
     });
     let json = serde_json::to_string_pretty(&result).context("cannot write the result")?;

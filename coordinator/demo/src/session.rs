@@ -5,11 +5,11 @@ use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use std::path::Path;
 
 /// Opens the ways that a context file names.
-pub type Connect = fn(&Path) -> anyhow::Result<Box<dyn Session>>;
+pub type Connect = fn(&Path) -> anyhow::Result<Box<dyn DemoSession>>;
 
 /// Ways to all agents of the group.
 #[async_trait(?Send)]
-pub trait Session: Send + Sync {
+pub trait DemoSession: Send + Sync {
     /// A client for each of them.
     fn agents(&self) -> Vec<OperatorClient>;
 

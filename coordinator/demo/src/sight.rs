@@ -1,7 +1,7 @@
 //! What the agents say while the demo runs: every agent is asked a few times a second, so that one that is dead or
 //! frozen hides nothing. Shows the newest knowledge; decides nothing.
 
-use super::{clock::unix_ms, session::Session};
+use super::{clock::unix_ms, session::DemoSession};
 use lockkeeper_core::view::StatusView;
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use std::{
@@ -29,7 +29,7 @@ pub struct Lead {
 }
 
 /// The watching; dropped, it ends.
-pub struct Sight {
+pub struct DemoWatch {
     shared: Arc<Shared>,
     latest: watch::Receiver<Option<Arc<StatusView>>>,
     _asking: JoinSet<()>,
@@ -40,9 +40,9 @@ struct Shared {
     latest: watch::Sender<Option<Arc<StatusView>>>,
 }
 
-impl Sight {
+impl DemoWatch {
     /// Begins to ask every agent of the session.
-    pub fn begin(session: &dyn Session) -> Self {
+    pub fn begin(session: &dyn DemoSession) -> Self {
         let (sender, latest) = watch::channel(None);
         let shared = Arc::new(Shared { leads: Mutex::default(), latest: sender });
         let mut asking = JoinSet::new();

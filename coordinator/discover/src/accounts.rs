@@ -1,12 +1,12 @@
 //! `[accounts]`, from the account that the application runs as.
 
 use super::{
-    Site,
+    DiscoveredSite,
     balancers::{Entrance, is_same_socket},
     draft::{Draft, literal},
 };
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     pub(super) fn accounts(&self, draft: &mut Draft) {
         let unit = self.application.unit;
         // A container's account need not exist on the host.

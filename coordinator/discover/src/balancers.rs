@@ -1,7 +1,7 @@
 //! The balancers that lead to the application.
 
 use super::{
-    Site,
+    DiscoveredSite,
     draft::{Basis, Draft, list, literal, table},
     kernel::{end, is_local},
     pools::{Kind, Pool, admin_socket, manager_path, pools},
@@ -42,7 +42,7 @@ pub(super) fn is_same_socket(one: &str, other: &str) -> bool {
     one.trim_start_matches("/var") == other.trim_start_matches("/var")
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// All that the application's units have open on a member, those that other hosts can reach first.
     pub(super) fn entrances(&self, member: &Survey) -> Vec<Entrance> {
         let units = self.units_of(member);

@@ -1,7 +1,7 @@
 //! An application that Docker Compose runs. Each service stands for a unit, so that all else is found as on any other site.
 
 use super::{
-    Site,
+    DiscoveredSite,
     application::{Application, file_name},
     draft::{Basis, Draft, list, literal},
     kernel::{HeldSocket, SocketRole},
@@ -192,7 +192,7 @@ impl<'a> Application<'a> {
     }
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// The names of the services that units stand for.
     pub(super) fn service_names<'u>(&self, units: &[&'u str]) -> Vec<&'u str> {
         units

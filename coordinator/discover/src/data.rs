@@ -1,11 +1,11 @@
 //! The application's data directories.
 
 use super::{
-    Site,
+    DiscoveredSite,
     draft::{Basis, Draft, list},
 };
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// Directories in the installation that belong to the site: mounts, and those that the product has for its data.
     pub(super) fn data(&self, draft: &mut Draft) {
         if draft.get("parameters.release.data").is_some() {

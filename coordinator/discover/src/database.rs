@@ -1,7 +1,7 @@
 //! The application's database in the cluster file, and what its server is asked for that.
 
 use super::{
-    Product, SQL_FILE, Site, Target,
+    DiscoveredSite, Product, SQL_FILE, Target,
     connection::logged_in,
     draft::{Basis, Draft, list, literal, table},
     kernel::{LOOPBACK, is_local},
@@ -51,7 +51,7 @@ pub struct ApplicationLogin {
     pub password: String,
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// The ways to ask the database, the best first, each with its host. The password goes only to the host that it came from.
     pub fn questions(&self) -> Vec<(&Survey, Questions)> {
         let Some((target, family)) = self.target.as_ref().zip(self.family()) else { return Vec::new() };

@@ -1,7 +1,7 @@
 //! The health check: the product's, the balancer's own, or a usual path that answers.
 
 use super::{
-    Site,
+    DiscoveredSite,
     balancers::Entrance,
     draft::{Basis, Draft, list, literal},
     pools::{Check, paths, pools},
@@ -24,7 +24,7 @@ const NO_PAGE: &str = "/no-such-page";
 
 /// A GET request to make on the first member.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Request {
+pub struct HealthRequest {
     /// Its answer is expected in the host's `responses`, by this name.
     pub url: String,
     /// The `Host` header; may be empty.
@@ -45,7 +45,7 @@ fn first_directory(path: &str) -> Option<String> {
 
 /// How to ask the application on the first member.
 pub(super) struct Health<'a> {
-    site: &'a Site<'a>,
+    site: &'a DiscoveredSite<'a>,
     pub entrance: Entrance,
     /// Whether users were seen to come in there, or there is no other way in.
     is_certain: bool,
@@ -54,7 +54,7 @@ pub(super) struct Health<'a> {
     prefixes: Vec<String>,
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     pub(super) fn health(&self) -> Option<Health<'_>> {
         let (first, pools, own) = (self.first(), self.pools(), self.entrances(self.first()));
         let balanced = pools.iter().flat_map(|pool| {
@@ -96,7 +96,7 @@ impl Site<'_> {
     }
 
     /// What to ask the application.
-    pub fn requests(&self) -> Vec<Request> {
+    pub fn requests(&self) -> Vec<HealthRequest> {
         let Some(health) = self.health() else { return Vec::new() };
         let usual = USUAL.iter().chain(&VERSIONS).chain(&["/", NO_PAGE, "/health/no-such-page"]);
         let usual = health
@@ -114,7 +114,7 @@ impl Site<'_> {
         paths.sort();
         paths.dedup();
         let socket = if let Entrance::Socket(path) = &health.entrance { path.clone() } else { String::new() };
-        let request = |path: String| Request {
+        let request = |path: String| HealthRequest {
             url: health.asked(&path),
             host: health.check.host.clone(),
             socket: socket.clone(),

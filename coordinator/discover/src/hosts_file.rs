@@ -1,7 +1,7 @@
 //! The hosts file for `setup`.
 
 use super::{
-    PASSWORD_FILE, SQL_FILE, Site,
+    DiscoveredSite, PASSWORD_FILE, SQL_FILE,
     draft::{Draft, list, literal},
 };
 use core::net::SocketAddr;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 const WEAKER: &str =
     "Lockkeeper logs in with a password, where the application needs a certificate or a ticket";
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// `names_unit`: the cluster file's profile may not tell `setup` the application's unit.
     pub(super) fn hosts_file(&self, names_unit: bool) -> Draft {
         let mut draft = Draft::default();

@@ -37,13 +37,13 @@ pub use connection::{NamedDatabase, Target};
 pub use containers::application_unit;
 pub use database::{ApplicationLogin, Questions};
 pub use draft::{Basis, Value};
-pub use health::Request;
+pub use health::HealthRequest;
 pub use kernel::{HeldSocket, SocketRole};
 pub use product::Product;
 pub use proposal::{DATABASE_KEYS, Proposal};
-pub use site::{Given, Site};
+pub use site::{DiscoveredSite, Given};
 pub use survey::{
-    Arrival, DatabaseAnswers, Dbconfig, Installation, PackageKind, Packages, Proxy, ProxyKind, Session,
+    Arrival, ClientSession, DatabaseAnswers, Dbconfig, Installation, PackageKind, Packages, Proxy, ProxyKind,
     Subject, Survey, Unit, Unknown,
 };
 pub use unexplained::{names_to_compare, overlooked, unexplained};

@@ -1,7 +1,7 @@
 //! The schema's version and the migration command, by the tool whose table the database has.
 
 use super::{
-    Site,
+    DiscoveredSite,
     application::{Application, Origin, file_name},
     draft::{Draft, list, literal, table},
 };
@@ -61,7 +61,7 @@ impl Application<'_> {
     }
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     pub(super) fn migration(&self, draft: &mut Draft) {
         let (application, columns) = (&self.application, self.answers("column"));
         let present = TOOLS.iter().filter(|tool| {

@@ -1,7 +1,7 @@
 //! The `<names>` in a product file's values, which stand for what was observed.
 
 use super::{
-    Product, Site,
+    DiscoveredSite, Product,
     application::Origin,
     draft::{list, literal, table},
 };
@@ -62,12 +62,12 @@ fn list_name(item: &Value) -> Option<&str> {
 }
 
 pub(super) struct Placeholders<'a> {
-    site: &'a Site<'a>,
+    site: &'a DiscoveredSite<'a>,
     product: &'a Product,
 }
 
 impl<'a> Placeholders<'a> {
-    pub(super) const fn new(site: &'a Site<'a>, product: &'a Product) -> Self {
+    pub(super) const fn new(site: &'a DiscoveredSite<'a>, product: &'a Product) -> Self {
         Self { site, product }
     }
 

@@ -1,8 +1,8 @@
 //! What the database server needs for Lockkeeper: a login, and the commands that create it.
 
 use super::{
-    CREATE_TEMPORARY_GROUP, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, SCRAM_HASH, SHA2_HASH, SQL_FILE,
-    Site, Target, survey::Survey,
+    CREATE_TEMPORARY_GROUP, DiscoveredSite, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, SCRAM_HASH,
+    SHA2_HASH, SQL_FILE, Target, survey::Survey,
 };
 use lockkeeper_setup::Family;
 use serde::Deserialize;
@@ -21,7 +21,7 @@ fn quoted(word: &str) -> String {
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// The server, if its administrator answered on one of the hosts.
     pub(super) fn administered(&self) -> Option<(&Survey, &Target, Family)> {
         let host = self

@@ -1,7 +1,7 @@
 //! Product files: how a product is recognised, and what its vendor's documents say about upgrading it.
 
 use super::{
-    Site,
+    DiscoveredSite,
     application::{Origin, file_name},
     draft::{Basis, Draft, is_bare, literal},
     placeholders::{Placeholders, unknown_placeholder},
@@ -133,7 +133,7 @@ impl Product {
         matches(&self.recognise.war, file_name(path).trim_end_matches(".war"))
     }
 
-    pub(super) fn is_on(&self, site: &Site<'_>) -> bool {
+    pub(super) fn is_on(&self, site: &DiscoveredSite<'_>) -> bool {
         let (signs, application, host) = (&self.recognise, &site.application, site.first());
         let any = |patterns: &[String], mut texts: &mut dyn Iterator<Item = &str>| {
             !patterns.is_empty() && Iterator::any(&mut texts, |text| matches(patterns, text))
@@ -184,7 +184,7 @@ impl Product {
     }
 
     /// Writes its parameters over the guesses that are there.
-    pub(super) fn write(&self, site: &Site<'_>, draft: &mut Draft) {
+    pub(super) fn write(&self, site: &DiscoveredSite<'_>, draft: &mut Draft) {
         let placeholders = Placeholders::new(site, self);
         let has = |wanted: &[&str]| self.entries().any(|(key, ..)| wanted.contains(&key));
         let kind = draft.get("parameters.release.kind").map(|kind| kind.value.clone());

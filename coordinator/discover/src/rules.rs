@@ -4,7 +4,7 @@
 //! file, so the site's own lines decide first.
 
 use super::{
-    Site, Target,
+    DiscoveredSite, Target,
     hba::{Connection, Rule},
     kernel::LOOPBACK,
     survey::Survey,
@@ -73,7 +73,7 @@ fn admitting<'r>(rules: &'r [Rule], application: Connection<'_>, has_tls: bool) 
     BTreeSet::from_iter(others).into_iter().flat_map(|address| from(elsewhere(address))).collect()
 }
 
-impl Site<'_> {
+impl DiscoveredSite<'_> {
     /// Each executor with the address that the database server sees.
     pub(super) fn database_clients(&self) -> impl Iterator<Item = (&Survey, IpAddr)> {
         let is_local = self.has_local_database() && self.database_container().is_none();

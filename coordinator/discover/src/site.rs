@@ -30,7 +30,7 @@ pub struct Given {
 }
 
 /// What was read so far.
-pub struct Site<'a> {
+pub struct DiscoveredSite<'a> {
     pub(super) hosts: &'a [Survey],
     pub(super) given: &'a Given,
     pub(super) application: Application<'a>,
@@ -81,7 +81,7 @@ pub(super) fn unread(hosts: &[Survey]) -> String {
     each.collect()
 }
 
-impl<'a> Site<'a> {
+impl<'a> DiscoveredSite<'a> {
     /// Fails if no host runs the unit, or two are the same.
     pub fn new(hosts: &'a [Survey], given: &'a Given) -> Result<Self, String> {
         let unit = given.unit.as_str();

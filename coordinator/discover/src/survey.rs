@@ -40,7 +40,7 @@ pub struct Survey {
     /// The address that each name has on this host.
     pub resolved: BTreeMap<String, String>,
     /// Who is logged in to its database servers, by their ports.
-    pub sessions: BTreeMap<u16, Vec<Session>>,
+    pub sessions: BTreeMap<u16, Vec<ClientSession>>,
     /// What the application's database has answered here.
     pub database: Option<DatabaseAnswers>,
     /// Status and body, by URL.
@@ -216,7 +216,7 @@ pub struct Installation {
 
 /// A session of a database server, over TCP.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Session {
+pub struct ClientSession {
     /// The client's address or name, and its port.
     pub client: String,
     /// Its login.
@@ -225,7 +225,7 @@ pub struct Session {
     pub database: String,
 }
 
-/// The answers to [`super::Site::questions`].
+/// The answers to [`super::DiscoveredSite::questions`].
 #[derive(Clone, Serialize, Deserialize)]
 pub struct DatabaseAnswers {
     /// Whether the server's administrator was asked, rather than the application's login.

@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 /// What a button opens. Opening it changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "open", rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "the fields name what was on the page")]
 pub enum Open {
     /// The submitted plan, to approve or start it.
     Plan { hash: PlanHash },
@@ -64,7 +63,7 @@ pub fn command(choice: &Choice, reason: String) -> Option<Command> {
             Command::Exclude { member, reason, powered_off: false }
         }
         Choice::ExcludeInstance { instance } => Command::ExcludeInstance { instance, reason },
-        Choice::AcceptOwed { key } => Command::AcceptOwed { key, reason },
+        Choice::AcceptChange { key } => Command::AcceptChange { key, reason },
         Choice::Exclude { .. }
         | Choice::ExcludeBalancer { .. }
         | Choice::RemoveMember { .. }
@@ -94,7 +93,7 @@ pub(super) fn label(choice: &Choice) -> String {
         }
         Choice::ExcludeBalancer { balancer } => return format!("Continue without {balancer}"),
         Choice::ExcludeInstance { instance } => return format!("Continue without {instance}"),
-        Choice::AcceptOwed { .. } => "Leave as it is",
+        Choice::AcceptChange { .. } => "Leave as it is",
         Choice::Rollback { .. } => "Roll back",
         Choice::Logs { .. } => "Show log",
         Choice::Manual => "",

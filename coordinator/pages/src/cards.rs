@@ -61,14 +61,14 @@ fn is_about(rollout: &Rollout, cause: &HaltCause, id: u32) -> bool {
         HaltCause::UpgraderLost { database, .. } => {
             planned.is_some_and(|step| step.grant.as_ref() == Some(database))
         }
-        HaltCause::OwedDiffers { key } => planned.is_some_and(|step| step.settles.as_ref() == Some(key)),
+        HaltCause::RevertDiffers { key } => planned.is_some_and(|step| step.settles.as_ref() == Some(key)),
         HaltCause::Recovered { .. } => false,
     }
 }
 
 fn merge(mut halt: Why, step: Why, cause: &HaltCause) -> Why {
     halt.subject = step.subject;
-    if matches!(cause, HaltCause::StepFailed { .. } | HaltCause::OwedDiffers { .. }) {
+    if matches!(cause, HaltCause::StepFailed { .. } | HaltCause::RevertDiffers { .. }) {
         (halt.code, halt.text) = (step.code, step.text);
     }
     for advice in step.actions {

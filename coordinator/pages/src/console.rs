@@ -5,7 +5,7 @@ use super::{
     actions::Visitor,
     cards, halts, lanes,
     node::{Element, el, says},
-    parts::{events, folded, moment, owed, part, state_word},
+    parts::{events, folded, moment, part, state_word, temporary_changes},
     plan,
 };
 use lockkeeper_core::{
@@ -74,7 +74,7 @@ pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str,
         ("pending", plan::submitted(state, LogTime(now), clock)),
         ("night", unless_empty("Timeline", timeline.unwrap_or(el("div")))),
         ("members", members(&page.status, now)),
-        ("owed", owed_part(rollout, clock)),
+        ("owed", changes_part(rollout, clock)),
         ("events", unless_empty("Events", events(newest, clock))),
     ]
 }
@@ -263,11 +263,15 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
         .put(el("span").class("said").all(notes).text(picture.doing))
 }
 
-fn owed_part(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
-    let Some(rollout) = rollout.filter(|rollout| !rollout.owed.is_empty()) else { return el("div") };
-    let (changed, open) = picture::owed(rollout);
-    part("Temporary changes")
-        .put(folded(format!("{open} of {changed} still to be reverted")).put(owed(&rollout.owed, clock)))
+fn changes_part(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
+    let Some(rollout) = rollout.filter(|rollout| !rollout.temporary_changes.is_empty()) else {
+        return el("div");
+    };
+    let (changed, open) = picture::change_counts(rollout);
+    part("Temporary changes").put(
+        folded(format!("{open} of {changed} still to be reverted"))
+            .put(temporary_changes(&rollout.temporary_changes, clock)),
+    )
 }
 
 /// The last section: rollouts that are over, newest first. It changes only when one ends.

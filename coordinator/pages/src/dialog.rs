@@ -29,8 +29,7 @@ const TABLES_SHOWN: usize = 15;
 /// What a person confirms with a click. The page fills in `reason` and `reference`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "what", rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "the fields are the arguments of the command of the same name")]
-pub enum Ask {
+pub enum Confirmation {
     /// Approves a plan, given as its file.
     Approve { plan: String, reference: String },
     /// Starts it.
@@ -63,11 +62,11 @@ pub struct Dialog {
     /// Whether the field must be filled in.
     pub required: bool,
     /// The buttons, each with its label.
-    pub choices: Vec<(String, Ask)>,
+    pub choices: Vec<(String, Confirmation)>,
 }
 
 impl Dialog {
-    fn with_reason(title: String, text: &str, label: &str, ask: Ask) -> Self {
+    fn with_reason(title: String, text: &str, label: &str, ask: Confirmation) -> Self {
         Self {
             title,
             body: paragraph(text),
@@ -86,7 +85,12 @@ pub fn refusal(rejection: &Rejection) -> String {
 /// Before a pause.
 pub fn pause() -> Dialog {
     let text = "Running steps finish and no new step starts. If the outage has begun, it continues.";
-    Dialog::with_reason("Pause the rollout?".to_owned(), text, "Pause", Ask::Pause { reason: String::new() })
+    Dialog::with_reason(
+        "Pause the rollout?".to_owned(),
+        text,
+        "Pause",
+        Confirmation::Pause { reason: String::new() },
+    )
 }
 
 /// Before the submitted plan is withdrawn or rejected.
@@ -97,7 +101,7 @@ pub fn withdraw(visitor: &Visitor<'_>, hash: PlanHash) -> Dialog {
         format!("{label} plan {}?", hash.short()),
         text,
         label,
-        Ask::Withdraw { hash, reason: String::new() },
+        Confirmation::Withdraw { hash, reason: String::new() },
     )
 }
 
@@ -117,7 +121,7 @@ pub fn advice(rollout: RolloutId, advice: &Advice) -> Dialog {
             _ => "Reason (optional)",
         },
         required,
-        choices: vec![(label, Ask::Advice { rollout, choice, reason: String::new() })],
+        choices: vec![(label, Confirmation::Advice { rollout, choice, reason: String::new() })],
     }
 }
 
@@ -128,13 +132,16 @@ pub fn plan(visitor: &Visitor<'_>, plan: &Plan, now: LogTime, clock: Clock<'_>) 
         .put(review(visitor.state, plan, now, clock));
     let (mut choices, mut field) = (Vec::new(), "");
     if visitor.may_approve(&plan.hash, &plan.policy) {
-        choices.push(("Approve".to_owned(), Ask::Approve { plan: render(plan), reference: String::new() }));
+        choices.push((
+            "Approve".to_owned(),
+            Confirmation::Approve { plan: render(plan), reference: String::new() },
+        ));
         field = "Ticket or reason for your approval (optional)";
         let other = if plan.policy.four_eyes { ", by somebody other than you" } else { "" };
         body = body.put(paragraph(format!("Once approved, it can be started at once{other}.")));
     }
     match visitor.may(Right::Operate).then(|| visitor.try_start(plan)) {
-        Some(Ok(())) => choices.push(("Start".to_owned(), Ask::Apply { plan: render(plan) })),
+        Some(Ok(())) => choices.push(("Start".to_owned(), Confirmation::Apply { plan: render(plan) })),
         Some(Err(rejection)) => {
             body = body.put(paragraph(format!("You cannot start it now. {}", refusal(&rejection))))
         }
@@ -160,9 +167,10 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
     if candidate(visitor.state, None)
         .is_ok_and(|last| last.id == rollout && visitor.may_approve_rollback(last))
     {
-        choices.push(("Approve".to_owned(), Ask::ApproveRollback { rollout, reason: String::new() }));
+        choices
+            .push(("Approve".to_owned(), Confirmation::ApproveRollback { rollout, reason: String::new() }));
     }
-    let ask = Ask::Rollback { rollout, accept_loss: view.loses_rows(), reason: String::new() };
+    let ask = Confirmation::Rollback { rollout, accept_loss: view.loses_rows(), reason: String::new() };
     match visitor.may(Right::Operate).then(|| visitor.try_rollback(rollout)) {
         Some(Ok(_)) if may_begin(view).is_err() => {
             notes.push("Fix the problems first, or run: lockkeeper rollback --anyway".to_owned())

@@ -49,7 +49,7 @@ impl Message {
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "on hold",
             NoticeKind::Gate => "action needed",
-            NoticeKind::OwedAge => "temporary changes not reverted",
+            NoticeKind::ChangeAge => "temporary changes not reverted",
             NoticeKind::Done if notice.code == lockkeeper_core::rollout::Word::AutomaticRollback.as_str() => {
                 "FAILED and rolled back"
             }
@@ -63,13 +63,13 @@ impl Message {
         };
         let (text, remedy) = match notice.kind {
             NoticeKind::Done | NoticeKind::Test => (notice.text.clone(), ""),
-            NoticeKind::OwedAge => (notice.text.clone(), notice.remedy.as_str()),
+            NoticeKind::ChangeAge => (notice.text.clone(), notice.remedy.as_str()),
             _ => (format!("{}: {}", plain_subject(&notice.subject), notice.text), notice.remedy.as_str()),
         };
         let text = match notice.kind {
             NoticeKind::Halt | NoticeKind::Done if let Some(closing) = &notice.closing => closing.clone(),
             NoticeKind::Halt | NoticeKind::Done => format!("The application {}. {text}", notice.users.text()),
-            NoticeKind::Hold | NoticeKind::Gate | NoticeKind::OwedAge | NoticeKind::Test => text,
+            NoticeKind::Hold | NoticeKind::Gate | NoticeKind::ChangeAge | NoticeKind::Test => text,
         };
         Self {
             title: short(&title, TITLE_MAX),

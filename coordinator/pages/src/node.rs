@@ -8,7 +8,7 @@ use serde::{
 
 /// A text or an element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Node {
+pub enum HtmlNode {
     /// Shown as it is, with its line breaks.
     Text(String),
     /// With what is in it.
@@ -20,7 +20,7 @@ pub enum Node {
 pub struct Element {
     name: &'static str,
     attributes: Vec<(&'static str, String)>,
-    inside: Vec<Node>,
+    inside: Vec<HtmlNode>,
 }
 
 /// An empty element.
@@ -70,21 +70,21 @@ impl Element {
     /// With a text behind what it has.
     #[must_use]
     pub fn text(mut self, text: impl Into<String>) -> Self {
-        self.inside.push(Node::Text(printable(&text.into())));
+        self.inside.push(HtmlNode::Text(printable(&text.into())));
         self
     }
 
     /// With an element behind what it has.
     #[must_use]
     pub fn put(mut self, inner: Element) -> Self {
-        self.inside.push(Node::Element(inner));
+        self.inside.push(HtmlNode::Element(inner));
         self
     }
 
     /// With elements behind what it has.
     #[must_use]
     pub fn all(mut self, inner: impl IntoIterator<Item = Element>) -> Self {
-        self.inside.extend(inner.into_iter().map(Node::Element));
+        self.inside.extend(inner.into_iter().map(HtmlNode::Element));
         self
     }
 
@@ -113,8 +113,8 @@ impl Element {
         html.push('>');
         for node in &self.inside {
             match node {
-                Node::Text(text) => escape(text, html),
-                Node::Element(element) => element.write(html),
+                HtmlNode::Text(text) => escape(text, html),
+                HtmlNode::Element(element) => element.write(html),
             }
         }
         html.push_str("</");
@@ -155,8 +155,8 @@ impl Serialize for Element {
         list.serialize_element(&Attributes(&self.attributes))?;
         for node in &self.inside {
             match node {
-                Node::Text(text) => list.serialize_element(text)?,
-                Node::Element(element) => list.serialize_element(element)?,
+                HtmlNode::Text(text) => list.serialize_element(text)?,
+                HtmlNode::Element(element) => list.serialize_element(element)?,
             }
         }
         list.end()

@@ -6,7 +6,7 @@ use super::{
 };
 use lockkeeper_core::{
     output,
-    view::{ApprovalView, ChangeState, EventView, OwedView, StepView},
+    view::{ApprovalView, ChangeState, ChangeView, EventView, StepView},
     wording,
 };
 
@@ -21,21 +21,21 @@ pub fn part(title: &str) -> Element {
 }
 
 /// Settings that were changed, what is still owed first.
-pub fn owed(all: &[OwedView], clock: Clock<'_>) -> Element {
-    let mut all: Vec<&OwedView> = all.iter().collect();
-    all.sort_by_key(|owed| owed.state != ChangeState::Owed);
-    let one = |owed: &OwedView| {
-        let state = match owed.state {
-            ChangeState::Owed => says("b", "to be reverted"),
+pub fn temporary_changes(all: &[ChangeView], clock: Clock<'_>) -> Element {
+    let mut all: Vec<&ChangeView> = all.iter().collect();
+    all.sort_by_key(|change| change.state != ChangeState::ToRevert);
+    let one = |change: &ChangeView| {
+        let state = match change.state {
+            ChangeState::ToRevert => says("b", "to be reverted"),
             ChangeState::Restored => says("span", "reverted"),
             ChangeState::Accepted => says("span", "left as it is"),
             other => says("span", other.as_str()),
         };
         el("li")
             .put(state)
-            .put(says("code", wording::change(&owed.key)))
-            .put(says("span", format!("was {}", owed.captured)).class("said"))
-            .put(el("small").text("changed ").put(moment(owed.since, clock)))
+            .put(says("code", wording::change(&change.key)))
+            .put(says("span", format!("was {}", change.captured)).class("said"))
+            .put(el("small").text("changed ").put(moment(change.since, clock)))
     };
     el("ul").class("rows").all(all.into_iter().map(one))
 }

@@ -9,7 +9,7 @@ use lockkeeper_core::{
     ids::DatabaseName,
     plan::{
         ActionKind, Plan, PlanReport, PlannedCommand, commands,
-        report::{Line, Ruler},
+        report::{ReportLine, Ruler},
         trial::{StartState, Trial, TrialVerdict, Trials, size},
     },
     rollout::State,
@@ -100,7 +100,7 @@ pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>)
         .put(folded("Safeguards").all(safeguards(&report)))
 }
 
-fn lines(all: &[Line]) -> Element {
+fn lines(all: &[ReportLine]) -> Element {
     let rows = all.iter().flat_map(|line| {
         let ruler = line.before.map(|ruler| match ruler {
             Ruler::OutageBegins => "Outage begins",
@@ -139,7 +139,7 @@ fn safeguards(report: &PlanReport) -> Vec<Element> {
         ("Adopts", &report.adopts),
         ("Order", &report.serial),
         ("Capacity", &report.floor),
-        ("Lockout", &report.door),
+        ("Lockout", &report.lockout),
         ("If a host fails", &report.loss),
         ("Exclusions", &report.exclude),
         ("Halts", std::slice::from_ref(&report.stop)),

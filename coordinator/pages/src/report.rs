@@ -3,7 +3,7 @@
 use super::{
     Clock, LOOKS, halts, lanes,
     node::{Element, el, says},
-    parts::{self, events, moment, owed, part, step},
+    parts::{self, events, moment, part, step, temporary_changes},
     plan,
 };
 use lockkeeper_core::{
@@ -150,14 +150,14 @@ fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
 
 fn changed(rollout: &RolloutView, clock: Clock<'_>) -> Element {
     let part = part("Temporary changes");
-    match picture::owed(rollout) {
+    match picture::change_counts(rollout) {
         (0, _) => part.put(says("p", "None.")),
         (changed, 0) => part
             .put(says("p", format!("None of the {changed} is left to revert.")))
-            .put(owed(&rollout.owed, clock)),
+            .put(temporary_changes(&rollout.temporary_changes, clock)),
         (changed, open) => part
             .put(says("p", format!("{open} of {changed} are not reverted yet.")).class("bad"))
-            .put(owed(&rollout.owed, clock)),
+            .put(temporary_changes(&rollout.temporary_changes, clock)),
     }
 }
 

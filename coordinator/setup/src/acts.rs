@@ -2,8 +2,8 @@
 //! left; so a run that broke off goes on where it stopped, and a second one finds nothing.
 
 use super::{
-    Database, DatabaseSeen, Holder, Host, Hosts, Upstream,
-    agent_file::{Verdict, agent_file, judge},
+    Database, DatabaseSeen, HoldTarget, Host, Hosts, Upstream,
+    agent_file::{Verdict, agent_file, assess},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -50,20 +50,21 @@ pub struct HostSeen {
     /// People whose certificates may have been made and were never fetched.
     pub unfetched: BTreeSet<String>,
     /// The application's units that were asked for.
-    pub units: BTreeMap<String, Application>,
+    pub units: BTreeMap<String, ApplicationUnit>,
     /// The upstreams of its nginx that include Lockkeeper's file.
     pub upstreams: BTreeSet<String>,
     /// The upstreams that its nginx lacks: the files whose `proxy_pass` can become each, or why none can.
     pub absent_upstreams: BTreeMap<String, Result<Vec<String>, String>>,
     /// The backends and upstreams that can hold requests.
-    pub holders: BTreeSet<Holder>,
+    #[serde(rename = "holders")]
+    pub hold_targets: BTreeSet<HoldTarget>,
     /// What the database server on it has, or why it could not be asked.
     pub database: Option<Result<DatabaseSeen, String>>,
 }
 
 /// The application's unit on a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Application {
+pub enum ApplicationUnit {
     /// There is no such unit.
     Missing,
     /// It starts without asking, or has a guard of 0.3.0 or older that the installed build can replace.
@@ -76,7 +77,7 @@ pub enum Application {
 
 /// What the group says of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Group {
+pub struct GroupFacts {
     /// Its name.
     pub cluster: String,
     /// Who belongs to it.
@@ -100,16 +101,16 @@ pub enum Person {
 
 /// Everything that was seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct SetupFacts {
     /// Of each host.
     pub hosts: BTreeMap<MemberName, HostSeen>,
     /// Of the group, if there is one.
-    pub group: Group,
+    pub group: GroupFacts,
 }
 
 /// Something to do on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Act {
+pub struct HostAction {
     /// Where.
     pub on: MemberName,
     /// What.
@@ -132,7 +133,7 @@ pub enum Deed {
     /// Create this upstream from the `proxy_pass` directives in these files.
     NewUpstream(Upstream, Vec<String>),
     /// Add the lines that hold requests.
-    Hold(Holder),
+    Hold(HoldTarget),
     /// Add these lines to `pg_hba.conf`.
     Rules(Database, Vec<String>),
     /// Create the database login.
@@ -172,9 +173,10 @@ impl fmt::Display for Deed {
                 let (address, files) = (only_server.as_deref().unwrap_or_default(), files.join(", "));
                 write!(f, "turn proxy_pass http://{address} in {files} into the nginx upstream {name}")
             }
-            Deed::Hold(holder) => {
-                let reload = if matches!(holder, Holder::Haproxy(..)) { ", and reload HAProxy" } else { "" };
-                write!(f, "add the lines that hold requests to {holder}{reload}")
+            Deed::Hold(target) => {
+                let reload =
+                    if matches!(target, HoldTarget::Haproxy(..)) { ", and reload HAProxy" } else { "" };
+                write!(f, "add the lines that hold requests to {target}{reload}")
             }
             Deed::Rules(..) => f.write_str("add access rules to pg_hba.conf"),
             Deed::Login(_) => f.write_str("create the database login lockkeeper"),
@@ -191,9 +193,9 @@ impl fmt::Display for Deed {
 }
 
 /// The next acts: those of one host in their order, those of different hosts at the same time. None when all is as it should be.
-pub fn next(wanted: &Wanted, seen: &Seen) -> Vec<Act> {
+pub fn next(wanted: &Wanted, seen: &SetupFacts) -> Vec<HostAction> {
     let hosts = &wanted.hosts.hosts;
-    let alone: Vec<Act> = hosts.iter().flat_map(|host| alone(wanted, host, &seen.of(host))).collect();
+    let alone: Vec<HostAction> = hosts.iter().flat_map(|host| alone(wanted, host, &seen.of(host))).collect();
     if !alone.is_empty() {
         return alone;
     }
@@ -214,7 +216,7 @@ pub fn next(wanted: &Wanted, seen: &Seen) -> Vec<Act> {
     if !first.is_empty() {
         return first;
     }
-    let joins: Vec<Act> = hosts
+    let joins: Vec<HostAction> = hosts
         .iter()
         .filter(|host| !seen.of(host).enrolled)
         .flat_map(|host| [Deed::Join, Deed::Start].map(|deed| host.act(deed)))
@@ -234,20 +236,20 @@ pub fn next(wanted: &Wanted, seen: &Seen) -> Vec<Act> {
     // Whoever was taken out of the file stays out. The first admin is never in it.
     let belongs = |name: &&ActorName| wanted.hosts.people.contains_key(*name) || name.as_str() == "admin";
     let expired = seen.group.expired.iter().filter(belongs).cloned().map(Deed::Renew);
-    let people: Vec<Act> = new.chain(expired).map(|deed| home.act(deed)).collect();
+    let people: Vec<HostAction> = new.chain(expired).map(|deed| home.act(deed)).collect();
     if !people.is_empty() {
         return people;
     }
     // Last, so that a balancer that refuses the lines leaves a cluster whose file can be changed.
-    let holds = |host: &Host| -> Vec<Act> {
-        let lacking = host.holders.iter().filter(|holder| !seen.of(host).holders.contains(*holder));
-        lacking.map(|holder| host.act(Deed::Hold(holder.clone()))).collect()
+    let holds = |host: &Host| -> Vec<HostAction> {
+        let lacking = host.hold_targets.iter().filter(|target| !seen.of(host).hold_targets.contains(*target));
+        lacking.map(|target| host.act(Deed::Hold(target.clone()))).collect()
     };
     hosts.iter().flat_map(holds).collect()
 }
 
 /// What a host lacks before it needs anybody else.
-fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<Act> {
+fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<HostAction> {
     let mut deeds = Vec::new();
     if seen.program.is_none() || !seen.service {
         deeds.push(Deed::Install);
@@ -257,13 +259,13 @@ fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<Act> {
         .iter()
         .filter(|(name, sum)| seen.secrets.get(*name) != Some(sum) && !host.withheld.contains(name));
     deeds.extend(missing.map(|(name, _)| Deed::Secret(name.clone())));
-    if judge(seen.settings.as_deref(), &wanted.hosts, host) == Verdict::Write {
+    if assess(seen.settings.as_deref(), &wanted.hosts, host) == Verdict::Write {
         deeds.push(Deed::Settings(agent_file(&wanted.hosts, host)));
     }
     deeds.extend(
         host.units
             .iter()
-            .filter(|unit| seen.units.get(*unit) == Some(&Application::Unguarded))
+            .filter(|unit| seen.units.get(*unit) == Some(&ApplicationUnit::Unguarded))
             .cloned()
             .map(Deed::Guard),
     );
@@ -301,7 +303,7 @@ pub struct Unfit {
 }
 
 /// Everything in the way, so that it is told before the first act.
-pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
+pub fn unfit(wanted: &Wanted, seen: &SetupFacts) -> Vec<Unfit> {
     let mut all = Vec::new();
     let home = seen.home(&wanted.hosts);
     for host in &wanted.hosts.hosts {
@@ -309,10 +311,11 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
         let mut tell = |found: String, then: &str| {
             all.push(Unfit { on: host.name.clone(), found, then: then.to_owned() });
         };
-        if let Verdict::Foreign(found) = judge(here.settings.as_deref(), &wanted.hosts, host) {
+        if let Verdict::Foreign(found) = assess(here.settings.as_deref(), &wanted.hosts, host) {
             tell(found, "correct hosts.toml, or that file");
         }
-        for unit in host.units.iter().filter(|unit| here.units.get(*unit) == Some(&Application::Missing)) {
+        for unit in host.units.iter().filter(|unit| here.units.get(*unit) == Some(&ApplicationUnit::Missing))
+        {
             tell(format!("there is no unit {unit}"), "install the application first, or correct `unit`");
         }
         for (name, found) in &here.absent_upstreams {
@@ -367,7 +370,7 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
 }
 
 /// What differs from the files and is a person's to decide.
-pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
+pub fn notes(wanted: &Wanted, seen: &SetupFacts) -> Vec<String> {
     let mut all = Vec::new();
     if let (Some(ours), Some(theirs)) = (&wanted.cluster_file, &seen.group.cluster_file)
         && ours != theirs
@@ -385,7 +388,7 @@ pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
         if let Some(Err(why)) = seen.of(host).database {
             all.push(format!("the database login and access rules on {} were not checked: {why}", host.name));
         }
-        if seen.of(host).units.values().any(|unit| *unit == Application::OldGuard) {
+        if seen.of(host).units.values().any(|unit| *unit == ApplicationUnit::OldGuard) {
             all.push(format!(
                 "the boot guard on {} runs as root with the application's environment (LK7453): update Lockkeeper there, then repeat setup",
                 host.name
@@ -400,10 +403,10 @@ pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
     all
 }
 
-impl Seen {
+impl SetupFacts {
     /// The world once these acts were done well.
-    pub fn after(&mut self, wanted: &Wanted, acts: &[Act]) {
-        for Act { on, deed } in acts {
+    pub fn after(&mut self, wanted: &Wanted, acts: &[HostAction]) {
+        for HostAction { on, deed } in acts {
             let host = self.hosts.entry(on.clone()).or_default();
             match deed {
                 Deed::Install => {
@@ -418,12 +421,12 @@ impl Seen {
                     host.settings = Some(text.clone());
                     host.outdated = host.running;
                 }
-                Deed::Guard(unit) => drop(host.units.insert(unit.clone(), Application::Guarded)),
+                Deed::Guard(unit) => drop(host.units.insert(unit.clone(), ApplicationUnit::Guarded)),
                 Deed::Upstream(upstream) | Deed::NewUpstream(upstream, _) => {
                     host.absent_upstreams.remove(&upstream.name);
                     host.upstreams.insert(upstream.name.clone());
                 }
-                Deed::Hold(holder) => drop(host.holders.insert(holder.clone())),
+                Deed::Hold(target) => drop(host.hold_targets.insert(target.clone())),
                 Deed::Rules(_, lines) => {
                     host.database
                         .iter_mut()
@@ -459,17 +462,17 @@ impl Seen {
             let seen = self.of(host);
             let secrets =
                 wanted.secrets.iter().filter(|(name, sum)| seen.secrets.get(*name) == Some(sum)).count();
-            let fits = judge(seen.settings.as_deref(), &wanted.hosts, host) == Verdict::Fits;
+            let fits = assess(seen.settings.as_deref(), &wanted.hosts, host) == Verdict::Fits;
             let so = [
                 seen.program.as_ref().map(|build| format!("lockkeeper {build}")),
                 (secrets > 0).then(|| format!("{secrets} of {} secrets", wanted.secrets.len())),
                 fits.then(|| "agent.toml".to_owned()),
                 seen.units
                     .values()
-                    .any(|unit| *unit == Application::Guarded)
+                    .any(|unit| *unit == ApplicationUnit::Guarded)
                     .then(|| "boot guard".to_owned()),
                 seen.database.iter().flatten().any(|there| there.login).then(|| "database login".to_owned()),
-                (!seen.holders.is_empty()).then(|| "can hold requests".to_owned()),
+                (!seen.hold_targets.is_empty()).then(|| "can hold requests".to_owned()),
                 seen.enrolled.then(|| "joined".to_owned()),
                 seen.running.then(|| "agent runs".to_owned()),
             ];
@@ -492,7 +495,7 @@ impl Seen {
 }
 
 impl Host {
-    fn act(&self, deed: Deed) -> Act {
-        Act { on: self.name.clone(), deed }
+    fn act(&self, deed: Deed) -> HostAction {
+        HostAction { on: self.name.clone(), deed }
     }
 }

@@ -54,7 +54,7 @@ pub(super) enum Verdict {
     Foreign(String),
 }
 
-pub(super) fn judge(found: Option<&str>, hosts: &Hosts, host: &Host) -> Verdict {
+pub(super) fn assess(found: Option<&str>, hosts: &Hosts, host: &Host) -> Verdict {
     let Some(found) = found else { return Verdict::Write };
     if found == agent_file(hosts, host) {
         return Verdict::Fits;

@@ -1,6 +1,6 @@
 //! What `hosts.toml` says, checked.
 
-use super::{Database, Holder};
+use super::{Database, HoldTarget};
 use lockkeeper_core::{
     cluster::SecretRef,
     identity::Role,
@@ -46,7 +46,8 @@ pub struct Host {
     /// The upstreams of its nginx that Lockkeeper manages.
     pub upstreams: Vec<Upstream>,
     /// Its backends and upstreams with `hold = "auto"`.
-    pub holders: Vec<Holder>,
+    #[serde(rename = "holders")]
+    pub hold_targets: Vec<HoldTarget>,
     /// The secrets that it has no use for.
     pub withheld: Vec<String>,
 }
@@ -96,8 +97,8 @@ impl Hosts {
                     _ => None,
                 })
                 .collect();
-            host.holders =
-                spec.balancers.values().filter_map(|balancer| Holder::on(&host.name, balancer)).collect();
+            host.hold_targets =
+                spec.balancers.values().filter_map(|balancer| HoldTarget::on(&host.name, balancer)).collect();
             // Members read every database before a start. Who needs a secret that no database names is unknown, so all get it.
             let is_unused = |name: &&String| {
                 let path = format!("/etc/lockkeeper/secrets/{name}\"");

@@ -8,7 +8,7 @@ mod agent_file;
 mod database;
 mod guesses;
 pub mod haproxy;
-mod holder;
+mod hold_target;
 mod hosts;
 pub mod nginx;
 mod read;
@@ -17,11 +17,14 @@ mod service_name;
 #[cfg(test)]
 mod tests;
 
-pub use acts::{Act, Application, Deed, Group, HostSeen, Person, Seen, Unfit, Wanted, next, notes, unfit};
+pub use acts::{
+    ApplicationUnit, Deed, GroupFacts, HostAction, HostSeen, Person, SetupFacts, Unfit, Wanted, next, notes,
+    unfit,
+};
 pub use agent_file::{agent_file, data_directory};
 pub use database::{Database, DatabaseSeen, Family, without_hashes};
 pub use guesses::{GUESS_MARK, MISSING_MARK, unconfirmed_guesses, unfilled_values};
-pub use holder::Holder;
+pub use hold_target::HoldTarget;
 pub use hosts::{Host, Hosts, Isolation, Upstream};
 pub use read::{named_files, read_hosts};
 pub use service_name::{NoService, service_name};

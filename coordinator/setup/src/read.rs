@@ -103,7 +103,7 @@ fn agents(
             ssh,
             units,
             upstreams: Vec::new(),
-            holders: Vec::new(),
+            hold_targets: Vec::new(),
             withheld: Vec::new(),
         })
     };

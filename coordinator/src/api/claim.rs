@@ -6,7 +6,7 @@ use crate::{limits, peers::incumbents::Speaker};
 use lockkeeper_core::{ids::MemberName, time::Millis};
 use lockkeeper_proto::{
     client::group::{Claimed, GroupClient},
-    port::{Group as _, Instance},
+    port::{AgentInstance, Group as _},
     transport::{ExpectedPeer, TransportError},
 };
 use std::io;
@@ -65,13 +65,13 @@ pub(super) async fn answers(api: &Api, member: &MemberName) -> bool {
 }
 
 /// Which running answers as this member at that address; none: no answer in time.
-async fn who(api: &Api, name: &MemberName, address: &str) -> Option<Result<Instance, tonic::Status>> {
+async fn who(api: &Api, name: &MemberName, address: &str) -> Option<Result<AgentInstance, tonic::Status>> {
     let channel = api.dialer.channel(address, ExpectedPeer::Member(name.clone()));
     let client = GroupClient::new(channel, limits::MESSAGE_MAX).speaking_as(&api.instance);
     tokio::time::timeout(LOOK.into(), client.who()).await.ok()
 }
 
-async fn look(api: &Api, name: &MemberName, address: &str, claimant: &Instance) -> Seen {
+async fn look(api: &Api, name: &MemberName, address: &str, claimant: &AgentInstance) -> Seen {
     match who(api, name, address).await {
         Some(Ok(instance)) if instance == *claimant => Seen::Silent,
         Some(Ok(_)) => Seen::Alive,

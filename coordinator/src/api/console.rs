@@ -27,7 +27,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_pages::{
     actions::{self, Open, Visitor},
-    dialog::{self, Ask, Dialog},
+    dialog::{self, Confirmation, Dialog},
     printable,
 };
 use lockkeeper_proto::{
@@ -211,18 +211,23 @@ impl Api {
 
     /// Does what the same call of the command line does, with its rights and its refusals. Answers what was committed, or why
     /// nothing was.
-    pub(crate) async fn ask(&self, pass: &Pass, request_id: String, ask: Ask) -> Result<String, String> {
+    pub(crate) async fn ask(
+        &self,
+        pass: &Pass,
+        request_id: String,
+        ask: Confirmation,
+    ) -> Result<String, String> {
         let service = OperatorApi(self.clone());
         let with_reason = |reason: String| {
             self.request(pass, OperatorReasonRequest { request_id: request_id.clone(), reason })
         };
         let answer = match ask {
-            Ask::Approve { plan, reference } => {
+            Confirmation::Approve { plan, reference } => {
                 let message =
                     OperatorApproveRequest { request_id, plan, reference, role: pass.role.to_string() };
                 service.approve(self.request(pass, message)).await
             }
-            Ask::Apply { plan } => {
+            Confirmation::Apply { plan } => {
                 let message = OperatorApplyRequest {
                     request_id,
                     plan,
@@ -232,20 +237,20 @@ impl Api {
                 };
                 service.apply(self.request(pass, message)).await
             }
-            Ask::Withdraw { hash, reason } => {
+            Confirmation::Withdraw { hash, reason } => {
                 service
                     .withdraw(
                         self.request(pass, OperatorWithdrawRequest { request_id, plan_hash: hash.0, reason }),
                     )
                     .await
             }
-            Ask::Pause { reason } => service.pause(with_reason(reason)).await,
-            Ask::Resume => service.resume(with_reason(String::new())).await,
-            Ask::Abort { reason } => service.abort(with_reason(reason)).await,
-            Ask::Advice { rollout, choice, reason } => {
+            Confirmation::Pause { reason } => service.pause(with_reason(reason)).await,
+            Confirmation::Resume => service.resume(with_reason(String::new())).await,
+            Confirmation::Abort { reason } => service.abort(with_reason(reason)).await,
+            Confirmation::Advice { rollout, choice, reason } => {
                 service.follow_advice(with_reason(reason), rollout, &choice).await
             }
-            Ask::Rollback { rollout, accept_loss, reason } => {
+            Confirmation::Rollback { rollout, accept_loss, reason } => {
                 let message = OperatorRollbackRequest {
                     request_id,
                     rollout: rollout.0,
@@ -255,7 +260,7 @@ impl Api {
                 };
                 service.rollback(self.request(pass, message)).await
             }
-            Ask::ApproveRollback { rollout, reason } => {
+            Confirmation::ApproveRollback { rollout, reason } => {
                 let message =
                     OperatorRollbackRequest { request_id, rollout: rollout.0, reason, ..Default::default() };
                 service.approve_rollback(self.request(pass, message)).await

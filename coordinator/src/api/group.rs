@@ -260,7 +260,7 @@ fn check_speaker(
     role: Option<Role>,
 ) -> Result<(), Status> {
     let own = match command {
-        Command::OwedIntent { attempt, .. }
+        Command::RecordChange { attempt, .. }
         | Command::ReportBlocked { attempt, .. }
         | Command::Outcome { attempt, .. } => attempt.member == *from,
         Command::Announce { member, .. } | Command::GuardOpened { member, .. } | Command::LateStop { member } => {
@@ -281,7 +281,7 @@ fn check_speaker(
         | Command::Resume
         | Command::Abort { .. }
         | Command::Retry { .. }
-        | Command::AcceptOwed { .. }
+        | Command::AcceptChange { .. }
         | Command::AcceptSchema { .. }
         | Command::Takeover { .. }
         | Command::Exclude { .. }

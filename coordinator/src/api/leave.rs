@@ -9,7 +9,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::group::GroupClient,
-    port::{Group as _, GroupError, Instance},
+    port::{AgentInstance, Group as _, GroupError},
     transport::ExpectedPeer,
 };
 use tonic::Status;
@@ -36,7 +36,7 @@ impl Api {
     }
 
     /// Decides as the leader, and remembers whom it let go.
-    pub(super) fn let_go(&self, who: &MemberName, instance: &Instance) -> Result<String, Status> {
+    pub(super) fn let_go(&self, who: &MemberName, instance: &AgentInstance) -> Result<String, Status> {
         let leadership = self.group.consensus().leadership().borrow().clone();
         let now = self.clock.boot();
         let since = self.facts.borrow().as_ref().map(|facts| facts.leading_since);

@@ -41,7 +41,7 @@ use crate::{
 };
 use lockkeeper_core::{ids::MemberName, rollout::Facts};
 use lockkeeper_proto::{
-    port::{Clock, Instance, Observer},
+    port::{AgentInstance, Clock, Observer},
     transport::Dialer,
 };
 use std::sync::Arc;
@@ -79,7 +79,7 @@ pub struct Api {
     /// What this node issues with, and the roots it hands out.
     pub keys: Arc<Keys>,
     /// Which running of this agent.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// Who is heard under which name.
     pub incumbents: Arc<Incumbents>,
     /// What this node, leading a large group, relays of that.

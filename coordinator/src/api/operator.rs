@@ -15,14 +15,14 @@ use futures::Stream;
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
     ids::{ActorName, DatabaseName, MemberName, PlanHash, StepId},
-    plan::OwedKey,
+    plan::ChangeKey,
     rollout::{Command, Reply, TrustCommand},
     stored,
 };
 use lockkeeper_proto::pb::{OperatorCheckRequest, OperatorSubmitRequest, OperatorWithdrawRequest};
 use lockkeeper_proto::{
     pb::{
-        OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
+        OperatorAcceptChangeRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
         OperatorCancelRequest, OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply,
         OperatorConsoleRequest, OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest,
         OperatorLeaveReply, OperatorLeaveRequest, OperatorLogsRequest, OperatorNameRequest,
@@ -107,8 +107,11 @@ impl Operator for OperatorApi {
         self.shown(request, Api::members_json).await
     }
 
-    async fn owed(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        self.shown(request, Api::owed_json).await
+    async fn temporary_changes(
+        &self,
+        request: Request<OperatorViewRequest>,
+    ) -> Result<Response<OperatorView>, Status> {
+        self.shown(request, Api::changes_json).await
     }
 
     async fn locks(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
@@ -383,11 +386,11 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, super::accept::acceptance(&self.0, r.reason).await?).await
     }
 
-    async fn accept_owed(&self, request: Request<OperatorAcceptOwedRequest>) -> Changed {
+    async fn accept_change(&self, request: Request<OperatorAcceptChangeRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "accept-owed");
         let r = request.into_inner();
-        let command = Command::AcceptOwed { key: OwedKey(r.key), reason: r.reason };
+        let command = Command::AcceptChange { key: ChangeKey(r.key), reason: r.reason };
         self.changed(r.request_id, actor, span, command).await
     }
 

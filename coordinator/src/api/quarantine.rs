@@ -16,16 +16,16 @@ use tonic::{Code, body::Body, codegen::http, server::NamedService};
 
 /// Answers every call of the `Operator` service with one coded refusal.
 #[derive(Debug, Clone)]
-pub struct Refused {
+pub struct RefusingService {
     code: &'static str,
     text: watch::Receiver<String>,
 }
 
-impl NamedService for Refused {
+impl NamedService for RefusingService {
     const NAME: &'static str = <OperatorServer<super::operator::OperatorApi> as NamedService>::NAME;
 }
 
-impl tower::Service<http::Request<Body>> for Refused {
+impl tower::Service<http::Request<Body>> for RefusingService {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = Ready<Result<Self::Response, Infallible>>;
@@ -47,6 +47,6 @@ pub async fn serve_refusal(
     text: watch::Receiver<String>,
     stop: BoxFuture<'static, ()>,
 ) -> Result<(), ServeError> {
-    let refused = Refused { code, text };
+    let refused = RefusingService { code, text };
     peer_server().add_service(refused).serve_with_incoming_shutdown(incoming, stop).await
 }

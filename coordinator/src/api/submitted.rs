@@ -8,7 +8,7 @@ use lockkeeper_core::{
     plan::{self, Plan},
     rollout::{
         Reply,
-        authorise::{Refusal, authorise},
+        authorise::{PlanRefusal, authorise},
     },
     stored,
     time::LogTime,
@@ -53,11 +53,11 @@ impl Api {
         let (now, _) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
         match authorise(state, &profile, &plan, &now) {
             Ok(()) => Ok(Ok(plan)),
-            Err(Refusal::Outdated(rejection)) => {
+            Err(PlanRefusal::Outdated(rejection)) => {
                 let reply = stored::encode_reply(&Reply::Rejected(rejection));
                 Ok(Err(OperatorReply { reply, faults: String::new() }))
             }
-            Err(Refusal::NotDerived(report)) => {
+            Err(PlanRefusal::NotDerived(report)) => {
                 tracing::warn!(code = "LK2030", by = %by.name, plan = %plan.hash, "refused a plan that does not match the cluster file");
                 faults(report.text())
             }

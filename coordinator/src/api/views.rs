@@ -7,7 +7,7 @@ use lockkeeper_core::{
     ids::MemberName,
     rollout::{Facts, State},
     time::{BootTime, LogTime},
-    view::{self, OwedView, Sighting, Stamp, StatusView},
+    view::{self, ChangeView, Sighting, Stamp, StatusView},
 };
 use lockkeeper_proto::port::{Group as _, GroupError, View};
 use serde::Serialize;
@@ -15,10 +15,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// `changes --json`.
 #[derive(Debug, Serialize)]
-struct OwedList {
+struct ChangeList {
     #[serde(flatten)]
     stamp: Stamp,
-    owed: Vec<OwedView>,
+    #[serde(rename = "owed")]
+    temporary_changes: Vec<ChangeView>,
 }
 
 /// `members --json`.
@@ -109,10 +110,10 @@ impl Api {
         json(&MemberList { stamp: self.stamp(view), members: self.status(view).members })
     }
 
-    pub(super) fn owed_json(&self, view: &View) -> String {
+    pub(super) fn changes_json(&self, view: &View) -> String {
         let shown = shown(&view.state);
-        let owed = shown.map(|r| view::rollout_view(r).owed).unwrap_or_default();
-        json(&OwedList { stamp: self.stamp(view), owed })
+        let temporary_changes = shown.map(|r| view::rollout_view(r).temporary_changes).unwrap_or_default();
+        json(&ChangeList { stamp: self.stamp(view), temporary_changes })
     }
 
     /// With other tools' locks, as agents see them now.
@@ -128,7 +129,7 @@ impl Api {
         let looks = crate::preflight::examine(self, &view.state).await;
         let asked = (begun, LogTime(self.clock.wall_ms()));
         let stamp = self.stamp(view);
-        json(&doctor::diagnose(doctor::Seen {
+        json(&doctor::diagnose(doctor::DoctorFacts {
             state: &view.state,
             stamp,
             voters: &voters,

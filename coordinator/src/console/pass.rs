@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// How long a link can be opened, milliseconds: it may lie in a chat or in the history of a browser.
 const OPEN_MS: u64 = 10 * 60 * 1000;
 /// How long a console that was opened with it lasts: a night with its evening and its morning.
-const NIGHT_MS: u64 = 12 * 60 * 60 * 1000;
+const LIFETIME_MS: u64 = 12 * 60 * 60 * 1000;
 /// Longest text that is looked at. Ours have some 300 characters.
 const TEXT_MAX: usize = 1024;
 /// What the signing key is for, so that it signs nothing else.
@@ -38,7 +38,7 @@ pub struct Pass {
 impl Pass {
     /// For a link.
     pub const fn made(name: String, role: Role, now: u64) -> Self {
-        Self { name, role, until: now + OPEN_MS, ends: now + NIGHT_MS, credentials: Vec::new() }
+        Self { name, role, until: now + OPEN_MS, ends: now + LIFETIME_MS, credentials: Vec::new() }
     }
 
     /// The same for a link that can be opened until `until`.
@@ -114,8 +114,8 @@ mod tests {
         assert_eq!(Pass::read(&text, &ours, &state, OPEN_MS), None);
         assert_eq!(Pass::read(&text, &others, &state, 0), None);
         let opened = pass.opened().signed(&ours).unwrap();
-        assert!(Pass::read(&opened, &ours, &state, NIGHT_MS - 1).is_some());
-        assert!(Pass::read(&opened, &ours, &state, NIGHT_MS).is_none());
+        assert!(Pass::read(&opened, &ours, &state, LIFETIME_MS - 1).is_some());
+        assert!(Pass::read(&opened, &ours, &state, LIFETIME_MS).is_none());
     }
 
     #[test]

@@ -15,7 +15,7 @@ use axum::{
     routing::{get, post},
 };
 use lockkeeper_core::{identity::Right, observe::OutputQuery, time::Millis};
-use lockkeeper_pages::{LOOKS, dialog::Ask};
+use lockkeeper_pages::{LOOKS, dialog::Confirmation};
 use lockkeeper_proto::{port::Group as _, transport::PeerInfo};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
@@ -73,7 +73,7 @@ async fn index(
     if shown.open.is_some() {
         return page(StatusCode::OK, include_str!("page.html"), &[]);
     }
-    page(StatusCode::FORBIDDEN, include_str!("door.html"), &[])
+    page(StatusCode::FORBIDDEN, include_str!("forbidden.html"), &[])
 }
 
 /// The page's relative addresses need the final slash of the public path.
@@ -129,7 +129,7 @@ struct Asked {
     /// The same if the page asks another agent again.
     id: String,
     #[serde(flatten)]
-    ask: Ask,
+    ask: Confirmation,
 }
 
 fn refused(why: &str) -> Response {

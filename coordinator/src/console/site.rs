@@ -4,14 +4,14 @@ use crate::{api::Api, limits, pki::console::ConsoleCertificate};
 use lockkeeper_core::{observe::SettingProblem, rollout::people::CredentialKind, time::LogTime};
 use lockkeeper_proto::{
     port::Group as _,
-    transport::{Guests, Site, Tls},
+    transport::{Guests, SiteCertificate, Tls},
 };
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 use tokio::sync::watch;
 use tracing::warn;
 
 /// Where the certificate comes from.
-pub struct Source {
+pub struct CertificateSource {
     /// The site's own chain and key.
     pub own: Option<(PathBuf, PathBuf)>,
     /// The names in one that the agent issues.
@@ -23,10 +23,11 @@ pub struct Source {
 }
 
 /// Shows browsers a certificate, and the next one in time, until its task is ended.
-pub async fn keep(api: Api, tls: Tls, source: Source) {
+pub async fn keep(api: Api, tls: Tls, source: CertificateSource) {
     let asked = api.clone();
     let guests: Guests = Arc::new(move || admits_guests(&asked));
-    let show = |ConsoleCertificate { chain, key }| tls.show(Site { chain, key, guests: guests.clone() });
+    let show =
+        |ConsoleCertificate { chain, key }| tls.show(SiteCertificate { chain, key, guests: guests.clone() });
     let mut issued = ConsoleCertificate::load(&source.file, &source.hosts);
     // Once it is shown it stays, also while a renewal has replaced only one of its files.
     let mut shows_own = false;
@@ -67,7 +68,7 @@ fn admits_guests(api: &Api) -> bool {
         || links.any(|link| link.revoked.is_none() && now < link.expires.0)
 }
 
-impl Source {
+impl CertificateSource {
     fn renew(&self, api: &Api, issued: &mut Option<ConsoleCertificate>, now: LogTime) {
         let Some(issuing) = api.keys.issuing() else { return };
         if issued.as_ref().is_some_and(|issued| issued.is_current(&issuing, now)) {

@@ -15,7 +15,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::group::GroupClient,
-    port::{Clock, Group, GroupError, Instance, Proposal, View},
+    port::{AgentInstance, Clock, Group, GroupError, Proposal, View},
     transport::{Dialer, ExpectedPeer},
 };
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ use tokio::sync::watch;
 /// A voter's view of its group.
 pub struct LocalGroup {
     me: MemberName,
-    instance: Instance,
+    instance: AgentInstance,
     consensus: Arc<dyn Consensus>,
     state: watch::Receiver<Arc<State>>,
     leadership: watch::Receiver<Leadership>,
@@ -41,7 +41,7 @@ impl LocalGroup {
     /// Joins the parts. Spawns one task that stamps every new state.
     pub fn new(
         me: MemberName,
-        instance: Instance,
+        instance: AgentInstance,
         consensus: Arc<dyn Consensus>,
         state: watch::Receiver<Arc<State>>,
         dialer: Arc<dyn Dialer>,

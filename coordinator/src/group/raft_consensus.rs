@@ -2,7 +2,7 @@
 
 use crate::{
     group::consensus::{Consensus, ConsensusError, Leadership, Seat},
-    raft::{RaftError, RaftHandle, RaftStatus, Standing},
+    raft::{GroupStanding, RaftError, RaftHandle, RaftStatus},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
@@ -68,7 +68,7 @@ fn is_current(shown: &Leadership, handle: &RaftHandle, status: &RaftStatus) -> b
 
 /// Everything but the lists of members.
 fn contact(handle: &RaftHandle, status: &RaftStatus) -> Leadership {
-    let leads = status.standing == Standing::Leader;
+    let leads = status.standing == GroupStanding::Leader;
     // The only voter is its own quorum; nobody confirms it and nobody has to.
     let alone = status.voters().len() == 1 && status.voters().contains(&handle.local().party.node);
     let confirmed = leads && (alone || status.quorum_silence().is_some_and(|s| s <= SILENCE_MAX));

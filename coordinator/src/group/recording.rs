@@ -3,7 +3,7 @@
 use crate::raft::Recorded;
 use lockkeeper_core::{
     audit::Trail,
-    record::{Decision, Script, Source, assemble},
+    record::{Decision, Script, ScriptSource, assemble},
     rollout::State,
     stored::{self, StoredError},
 };
@@ -31,7 +31,7 @@ pub fn script(recorded: &Recorded, beside: Beside<'_>) -> Result<Script, StoredE
     };
     let log = recorded.commands.iter().map(|(index, bytes)| Ok((*index, stored::decode_envelope(bytes)?)));
     let log = log.collect::<Result<Vec<_>, StoredError>>()?;
-    let source = Source {
+    let source = ScriptSource {
         build: env!("CARGO_PKG_VERSION").to_owned(),
         name: beside.source,
         to: beside.state.applied,

@@ -104,7 +104,7 @@ pub(crate) fn console_url(state: &State, sender: &MemberName) -> String {
 fn pause(errand: &Errand) -> Millis {
     match (errand.tries, errand.notice.kind) {
         (0, NoticeKind::Hold | NoticeKind::Gate) => limits::NOTICE_HOLD_LASTS,
-        (0, NoticeKind::Halt | NoticeKind::OwedAge | NoticeKind::Done | NoticeKind::Test) => Millis(0),
+        (0, NoticeKind::Halt | NoticeKind::ChangeAge | NoticeKind::Done | NoticeKind::Test) => Millis(0),
         (tries, _) => Millis(limits::NOTICE_AGAIN.0 << (tries.min(10) - 1)),
     }
 }

@@ -4,7 +4,7 @@ use lockkeeper_core::{
     ids::MemberName,
     time::{BootTime, Millis},
 };
-use lockkeeper_proto::port::Instance;
+use lockkeeper_proto::port::AgentInstance;
 use std::sync::{Mutex, PoisonError};
 
 /// A turn that nobody used ends after it: whoever was let go changed its mind. systemd gives an agent 30 s to stop.
@@ -21,10 +21,10 @@ pub struct Turn(Mutex<Option<Away>>);
 struct Away {
     name: MemberName,
     /// The running that was let go.
-    instance: Instance,
+    instance: AgentInstance,
     at: BootTime,
     /// The latest other start under this name, and its first heartbeat.
-    successor: Option<(Instance, BootTime)>,
+    successor: Option<(AgentInstance, BootTime)>,
 }
 
 impl Turn {
@@ -35,7 +35,7 @@ impl Turn {
     }
 
     /// Ends the turn if this heartbeat shows that its agent is back.
-    pub fn heartbeat(&self, name: &MemberName, instance: &Instance, now: BootTime) {
+    pub fn heartbeat(&self, name: &MemberName, instance: &AgentInstance, now: BootTime) {
         let mut turn = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(away) = turn.as_mut().filter(|away| away.name == *name && away.instance != *instance) else {
             return;
@@ -51,7 +51,7 @@ impl Turn {
     }
 
     /// Lets this one go.
-    pub fn give(&self, name: MemberName, instance: Instance, at: BootTime) {
+    pub fn give(&self, name: MemberName, instance: AgentInstance, at: BootTime) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(Away { name, instance, at, successor: None });
     }
@@ -64,9 +64,9 @@ mod tests {
     /// Whether n1, whose start `b/1` was let go at 0, is away at `now` after these heartbeats.
     fn is_away(heartbeats: &[(&str, &str, u64)], now: u64) -> bool {
         let (turn, name) = (Turn::default(), |text| MemberName::new(text).unwrap());
-        turn.give(name("n1"), Instance::told("b/1"), BootTime(0));
+        turn.give(name("n1"), AgentInstance::told("b/1"), BootTime(0));
         for (member, start, at) in heartbeats {
-            turn.heartbeat(&name(member), &Instance::told(start), BootTime(*at));
+            turn.heartbeat(&name(member), &AgentInstance::told(start), BootTime(*at));
         }
         turn.away(BootTime(now)) == Some(name("n1"))
     }

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 
 /// What should change now; at most one thing at a time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum VoterChange {
     /// An enrolled node holds no log yet.
     AddLearner(NodeId, MemberName),
     /// These shall vote.
@@ -19,7 +19,7 @@ pub enum Change {
 }
 
 /// Compares what is with what should be. Pure.
-pub fn change(state: &State, now: &Leadership) -> Option<Change> {
+pub fn change(state: &State, now: &Leadership) -> Option<VoterChange> {
     let known = |id: NodeId| now.voters.iter().any(|v| v.0 == id) || now.learners.iter().any(|l| l.0 == id);
     let names = state.wanted_voters();
     let stays = |name: &MemberName, id: NodeId| {
@@ -31,7 +31,7 @@ pub fn change(state: &State, now: &Leadership) -> Option<Change> {
     let missing =
         state.nodes.iter().find(|(name, node)| stays(name, node.id) && !known(node.id) && valid(name, node));
     if let Some((name, node)) = missing {
-        return Some(Change::AddLearner(node.id, name.clone()));
+        return Some(VoterChange::AddLearner(node.id, name.clone()));
     }
     // A node enrolled anew has a new number; its old one must not count for a quorum any more, nor must one that
     // leaves.
@@ -41,7 +41,7 @@ pub fn change(state: &State, now: &Leadership) -> Option<Change> {
         return None;
     }
     if voters.len() < now.voters.len() {
-        return Some(Change::SetVoters(voters));
+        return Some(VoterChange::SetVoters(voters));
     }
     if now.voters.iter().filter(|v| names.contains(&v.1)).count() < names.len() {
         let ready = now.learners.iter().find(|(id, name, caught_up)| {
@@ -60,25 +60,25 @@ pub fn change(state: &State, now: &Leadership) -> Option<Change> {
                 voters.retain(|voter| Some(*voter) != surplus);
             }
             voters.push(*id);
-            return Some(Change::SetVoters(voters));
+            return Some(VoterChange::SetVoters(voters));
         }
     }
     let left = now.learners.iter().find(|(id, name, _)| !stays(name, *id));
-    left.map(|(id, _, _)| Change::RemoveLearner(*id))
+    left.map(|(id, _, _)| VoterChange::RemoveLearner(*id))
 }
 
 /// Makes one change, if one is due.
 pub async fn tend(state: &State, now: &Leadership, consensus: &dyn Consensus) {
     let Some(change) = change(state, now) else { return };
     let result = match &change {
-        Change::AddLearner(id, name) => {
+        VoterChange::AddLearner(id, name) => {
             let Some(node) = state.nodes.get(name) else { return };
             let seat =
                 Seat { name: name.clone(), address: node.address.clone(), incarnation: node.incarnation };
             consensus.add_learner(*id, seat).await
         }
-        Change::SetVoters(voters) => consensus.set_voters(voters.clone()).await,
-        Change::RemoveLearner(id) => consensus.remove_learner(*id).await,
+        VoterChange::SetVoters(voters) => consensus.set_voters(voters.clone()).await,
+        VoterChange::RemoveLearner(id) => consensus.remove_learner(*id).await,
     };
     match result {
         Ok(()) => info!(?change, "membership changed"),

@@ -44,7 +44,7 @@ fn look(window: &Window, wall_ms: u64) -> Result<Hours, jiff::Error> {
         }
         if start > now {
             let again = left(&start);
-            return Ok(open.map_or(Hours::Shut { again }, |(left, begin)| Hours::Open {
+            return Ok(open.map_or(Hours::Closed { again }, |(left, begin)| Hours::Open {
                 left,
                 begin,
                 again,
@@ -89,14 +89,14 @@ mod tests {
             Hours::Open { left, begin, again } => {
                 format!("{}/{}/{}", minutes(left), minutes(begin), minutes(again))
             }
-            Hours::Shut { again } => minutes(again).to_string(),
+            Hours::Closed { again } => minutes(again).to_string(),
             Hours::Unsure { why } => why,
         }
     }
 
     #[test]
     fn a_window_stands_as_the_clocks_of_its_place_show() {
-        let night = window("22:00", "05:00", Some("01:30"));
+        let overnight = window("22:00", "05:00", Some("01:30"));
         for (utc, wanted) in [
             // Winter: an hour ahead of UTC.
             ("2026-11-20T20:59:00Z", "1"),
@@ -111,7 +111,7 @@ mod tests {
             ("2026-03-28T21:00:00Z", "360/210/1380"),
             ("2026-10-24T20:00:00Z", "480/210/1500"),
         ] {
-            assert_eq!(told(&night, utc), wanted, "{utc}");
+            assert_eq!(told(&overnight, utc), wanted, "{utc}");
         }
     }
 

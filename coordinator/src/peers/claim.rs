@@ -6,7 +6,7 @@ use crate::limits;
 use lockkeeper_core::{ids::MemberName, time::Millis};
 use lockkeeper_proto::{
     client::group::{Claimed, GroupClient},
-    port::{Clock, Instance},
+    port::{AgentInstance, Clock},
     transport::{Dialer, ExpectedPeer},
 };
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const PATIENCE: Millis = Millis(6_000);
 
 /// What the peers said.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum ClaimAnswer {
     /// Nobody said that another agent lives.
     Free {
         /// Whether a peer that hears a quorum said that it does not.
@@ -37,7 +37,7 @@ pub struct Claim {
     /// This node.
     pub me: MemberName,
     /// This running.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// The others, with their addresses.
     pub peers: Vec<(MemberName, String)>,
     /// Ways to them.
@@ -48,22 +48,24 @@ pub struct Claim {
 
 impl Claim {
     /// Asks until the answers are clear.
-    pub async fn ask(&self) -> Answer {
+    pub async fn ask(&self) -> ClaimAnswer {
         let begun = self.clock.boot();
         loop {
             let answers = futures::future::join_all(self.peers.iter().map(|peer| self.one(peer))).await;
             let (mut recent, mut confirmed) = (None, false);
             for (peer, answer) in self.peers.iter().zip(answers) {
                 match answer {
-                    Some(Claimed::Alive(why)) => return Answer::Rival(format!("{} says: {why}", peer.0)),
+                    Some(Claimed::Alive(why)) => {
+                        return ClaimAnswer::Rival(format!("{} says: {why}", peer.0));
+                    }
                     Some(Claimed::Recent(why)) => recent = Some(format!("{} says: {why}", peer.0)),
                     Some(Claimed::Free { quorum }) => confirmed |= quorum,
                     None => {}
                 }
             }
             match recent {
-                None => return Answer::Free { confirmed },
-                Some(why) if self.clock.boot().since(begun) >= PATIENCE => return Answer::Rival(why),
+                None => return ClaimAnswer::Free { confirmed },
+                Some(why) if self.clock.boot().since(begun) >= PATIENCE => return ClaimAnswer::Rival(why),
                 Some(_) => self.clock.sleep(PAUSE).await,
             }
         }

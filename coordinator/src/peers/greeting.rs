@@ -14,7 +14,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use lockkeeper_core::{ids::MemberName, rollout::State, time::Millis};
 use lockkeeper_proto::{
     client::group::GroupClient,
-    port::{Clock, Group as _, Instance},
+    port::{AgentInstance, Clock, Group as _},
     transport::code_of,
 };
 use std::{
@@ -84,7 +84,7 @@ pub struct Greeting {
     /// This node.
     pub me: MemberName,
     /// This running.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// Its group.
     pub group: Arc<LocalGroup>,
     /// Ways to the others.

@@ -10,7 +10,7 @@ use lockkeeper_core::{
     ids::{Incarnation, MemberName},
     time::{BootTime, Millis},
 };
-use lockkeeper_proto::port::Instance;
+use lockkeeper_proto::port::AgentInstance;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -35,7 +35,7 @@ pub struct Speaker {
     /// Which making of the identity.
     pub incarnation: Incarnation,
     /// Which running.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// From where; none where the transport does not tell.
     pub from: Option<IpAddr>,
 }
@@ -154,7 +154,7 @@ mod tests {
     fn speaker(instance: &str, from: &str, incarnation: u32) -> Speaker {
         Speaker {
             incarnation: Incarnation(incarnation),
-            instance: Instance::told(instance),
+            instance: AgentInstance::told(instance),
             from: from.parse().ok(),
         }
     }
@@ -178,16 +178,17 @@ mod tests {
     #[test]
     fn two_addresses_are_two_agents_and_a_newer_making_is_the_groups_word() {
         let known = speaker("b1/1", "10.0.0.1", 1);
-        let judge = |speaker: &Speaker| admitted(Some((&known, BootTime(0))), speaker, BootTime(100)).is_ok();
-        assert!(judge(&known));
+        let admission =
+            |speaker: &Speaker| admitted(Some((&known, BootTime(0))), speaker, BootTime(100)).is_ok();
+        assert!(admission(&known));
         assert!(
-            !judge(&speaker("b1/1", "10.0.0.2", 1)),
+            !admission(&speaker("b1/1", "10.0.0.2", 1)),
             "a copy with its memory has the same boot and number"
         );
-        assert!(judge(&speaker("b1/1", "", 1)), "the transport does not always tell");
-        assert!(!judge(&speaker("b2/1", "10.0.0.1", 1)));
-        assert!(judge(&speaker("b2/1", "10.0.0.2", 2)));
-        assert!(!judge(&speaker("b2/1", "10.0.0.1", 0)));
+        assert!(admission(&speaker("b1/1", "", 1)), "the transport does not always tell");
+        assert!(!admission(&speaker("b2/1", "10.0.0.1", 1)));
+        assert!(admission(&speaker("b2/1", "10.0.0.2", 2)));
+        assert!(!admission(&speaker("b2/1", "10.0.0.1", 0)));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::group::{BeatAnswer, GroupBeat, GroupClient},
-    port::{Clock, Group as _, HostReport, Instance},
+    port::{AgentInstance, Clock, Group as _, HostReport},
     transport::{Dialer, ExpectedPeer, code_of},
 };
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct Presence {
     /// What the agent sees.
     pub report: watch::Receiver<HostReport>,
     /// Which running of this agent.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// Until when browsers are let in without a certificate: whatever one agent was told, all know soon.
     pub guests: Arc<Guests>,
     /// Collects the leader's word that another agent has this name.

@@ -44,7 +44,7 @@ pub struct Beat {
 
 /// The latest of each agent.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Seen {
+pub struct PeerSightings {
     /// When, on this node's boot clock.
     pub at: BootTime,
     /// JSON of its host facts.
@@ -81,7 +81,7 @@ pub struct Sightings {
 #[derive(Debug, Default)]
 struct Known {
     /// Heard by this node itself.
-    seen: BTreeMap<MemberName, Seen>,
+    seen: BTreeMap<MemberName, PeerSightings>,
     /// What the leader said, and when, on this node's boot clock.
     told: (BootTime, BTreeMap<MemberName, Sighting>),
     /// Whether the leader's last answer left that out.
@@ -198,7 +198,7 @@ impl Sightings {
     }
 
     /// The latest of one agent.
-    pub fn of(&self, member: &MemberName) -> Option<Seen> {
+    pub fn of(&self, member: &MemberName) -> Option<PeerSightings> {
         self.lock().seen.get(member).cloned()
     }
 
@@ -298,7 +298,7 @@ impl Sightings {
     }
 }
 
-impl Seen {
+impl PeerSightings {
     fn sighting(&self, now: BootTime) -> Sighting {
         Sighting {
             silent_ms: Some(now.since(self.at).0),

@@ -7,7 +7,7 @@ use lockkeeper_core::rollout::trust::{CertificateReport, RollOverStage, TrustCom
 use lockkeeper_core::rollout::{Command, Reply, State};
 use lockkeeper_core::time::{LogTime, Millis};
 use lockkeeper_proto::client::group::GroupClient;
-use lockkeeper_proto::port::{Clock, Group, Instance, Proposal};
+use lockkeeper_proto::port::{AgentInstance, Clock, Group, Proposal};
 use lockkeeper_proto::transport::{Credentials, Dialer, ExpectedPeer, Tls};
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ pub struct Keeper {
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// Which running of this agent.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// What is shown now.
     pub credentials: Credentials,
 }

@@ -100,7 +100,7 @@ async fn lasting_clients(api: &Api, state: &State, spec: &ClusterSpec, looks: &m
     if preflight::clients(state, spec, looks).is_empty() {
         return;
     }
-    api.clock.sleep(limits::STRANGER_STAYS).await;
+    api.clock.sleep(limits::UNKNOWN_CLIENT_STAYS).await;
     let again = foreign_locks(api, state).await;
     for (name, seen) in looks.values_mut().flatten().flat_map(|facts| &mut facts.locks) {
         if let (Ok(seen), Some(Ok(again))) = (seen, again.get(name)) {

@@ -1,8 +1,8 @@
 //! openraft's types to our plain wire structs and back. Nothing is lost either way, which a test proves.
 
 use super::types::{
-    Command, OrEntry, OrLeaderId, OrLogId, OrMembership, OrPayload, OrSnapshotMeta, OrStoredMembership,
-    OrVote, Types,
+    EncodedCommand, OrEntry, OrLeaderId, OrLogId, OrMembership, OrPayload, OrSnapshotMeta,
+    OrStoredMembership, OrVote, Types,
 };
 use lockkeeper_core::ids::{LogIndex, NodeId};
 use lockkeeper_proto::wire::raft as wire;
@@ -51,7 +51,7 @@ pub(super) fn membership_to_wire(membership: &OrMembership) -> wire::Membership 
 pub(super) fn membership_from_wire(membership: wire::Membership) -> Result<OrMembership, BadMembership> {
     let configs =
         membership.configs.into_iter().map(|set| set.into_iter().map(|node| node.0).collect()).collect();
-    let nodes: std::collections::BTreeMap<u64, super::types::Node> =
+    let nodes: std::collections::BTreeMap<u64, super::types::RaftNode> =
         membership.nodes.into_iter().map(|(node, seat)| (node.0, seat.into())).collect();
     OrMembership::new(configs, nodes).map_err(|error| BadMembership(error.to_string()))
 }
@@ -61,8 +61,8 @@ pub(super) fn membership_from_wire(membership: wire::Membership) -> Result<OrMem
 #[error("not a membership: {0}")]
 pub struct BadMembership(String);
 
-pub(super) fn entry_to_wire(entry: OrEntry) -> wire::Entry {
-    wire::Entry {
+pub(super) fn entry_to_wire(entry: OrEntry) -> wire::WireEntry {
+    wire::WireEntry {
         id: log_id_to_wire(entry.log_id),
         payload: match entry.payload {
             OrPayload::Blank => wire::Payload::Blank,
@@ -72,12 +72,12 @@ pub(super) fn entry_to_wire(entry: OrEntry) -> wire::Entry {
     }
 }
 
-pub(super) fn entry_from_wire(entry: wire::Entry) -> Result<OrEntry, BadMembership> {
+pub(super) fn entry_from_wire(entry: wire::WireEntry) -> Result<OrEntry, BadMembership> {
     Ok(OrEntry {
         log_id: log_id_from_wire(entry.id),
         payload: match entry.payload {
             wire::Payload::Blank => OrPayload::Blank,
-            wire::Payload::Command(bytes) => OrPayload::Normal(Command(bytes.into())),
+            wire::Payload::Command(bytes) => OrPayload::Normal(EncodedCommand(bytes.into())),
             wire::Payload::Membership(membership) => OrPayload::Membership(membership_from_wire(membership)?),
         },
     })

@@ -12,14 +12,14 @@ use super::network::Network;
 use super::node::{Change, Inbound, Node, Outbound, watch_status};
 use super::peers::Peers;
 use super::state_machine::StateMachine;
-use super::status::{RaftStatus, Standing};
+use super::status::{GroupStanding, RaftStatus};
 use super::store::Store;
 use super::tuning::{BadTuning, Tuning};
 use super::types::{Production, Simulation};
 use crate::peers::alarm::Alarm;
 use futures::future::BoxFuture;
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
-use lockkeeper_proto::port::Instance;
+use lockkeeper_proto::port::AgentInstance;
 use lockkeeper_proto::transport::Dialer;
 use lockkeeper_proto::wire::raft::Seat;
 use openraft::AsyncRuntime;
@@ -43,7 +43,7 @@ pub struct Setup {
     /// Usually the default.
     pub tuning: Tuning,
     /// Which running of this agent; the default tells nothing.
-    pub instance: Instance,
+    pub instance: AgentInstance,
     /// Collects peers' word that another agent has this name.
     pub alarm: Arc<Alarm>,
 }
@@ -191,7 +191,7 @@ impl RaftHandle {
         let ready = async {
             self.inner.outbound.initialize(members).await?;
             let mut status = self.status();
-            let leads = status.wait_for(|status| status.standing == Standing::Leader).await;
+            let leads = status.wait_for(|status| status.standing == GroupStanding::Leader).await;
             leads.map_err(|_| RaftError::Stopping)?;
             // Its first entry is committed when a read succeeds.
             self.inner.outbound.read_index().await
@@ -305,7 +305,7 @@ impl RaftHandle {
         let ready = |status: &RaftStatus| {
             let progress = status.peers.get(&to).copied().unwrap_or_default();
             let answers = progress.heard.is_some_and(|heard| heard >= asked);
-            status.standing != Standing::Leader || (answers && progress.matched == status.last_log)
+            status.standing != GroupStanding::Leader || (answers && progress.matched == status.last_log)
         };
         let caught_up = async {
             tokio::select! {
@@ -342,7 +342,7 @@ impl RaftHandle {
         if self.inner.stopping.send_replace(true) {
             let mut status = self.status();
             // Somebody else is at it; an error means that it is done.
-            let _done = status.wait_for(|status| status.standing == Standing::Stopped).await;
+            let _done = status.wait_for(|status| status.standing == GroupStanding::Stopped).await;
             return;
         }
         if timeout(HAND_OVER_TIMEOUT, self.hand_over()).await.is_err() {
@@ -361,7 +361,7 @@ impl RaftHandle {
         let own = self.inner.local.party.node;
         let candidates = {
             let status = self.inner.status.borrow();
-            if status.standing != Standing::Leader {
+            if status.standing != GroupStanding::Leader {
                 return;
             }
             status.successors(own, SUCCESSOR_SILENCE)
@@ -390,7 +390,7 @@ impl RaftHandle {
     }
 
     fn must_lead(&self, status: &RaftStatus) -> Result<(), RaftError> {
-        if status.standing == Standing::Leader {
+        if status.standing == GroupStanding::Leader {
             return Ok(());
         }
         let leader = status.leader_seat().map(|(node, seat)| Box::new((node, seat.clone())));

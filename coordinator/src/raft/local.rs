@@ -1,9 +1,9 @@
 //! Who this node is to its peers, and whose calls it takes.
 
 use super::marker::Marker;
-use super::refusal::Refusal;
+use super::refusal::RaftRefusal;
 use lockkeeper_core::ids::{ClusterId, Generation, MemberName, NodeId};
-use lockkeeper_proto::port::Instance;
+use lockkeeper_proto::port::AgentInstance;
 use lockkeeper_proto::wire::raft::{Header, Party, Seat};
 
 /// This node's own place in its group.
@@ -16,7 +16,7 @@ pub struct Local {
     /// This node.
     pub party: Party,
     /// Which running of it.
-    pub instance: Instance,
+    pub instance: AgentInstance,
 }
 
 impl Local {
@@ -26,13 +26,13 @@ impl Local {
             cluster: marker.cluster.clone(),
             generation: marker.generation,
             party: Party { node: marker.node, name, incarnation: marker.incarnation },
-            instance: Instance::default(),
+            instance: AgentInstance::default(),
         }
     }
 
     /// Tells which running it is.
     #[must_use]
-    pub fn running_as(self, instance: Instance) -> Self {
+    pub fn running_as(self, instance: AgentInstance) -> Self {
         Self { instance, ..self }
     }
 
@@ -55,36 +55,36 @@ impl Local {
     ///
     /// # Errors
     /// Names the first difference.
-    pub fn check(&self, header: &Header, seat: Option<&Seat>) -> Result<(), Refusal> {
+    pub fn check(&self, header: &Header, seat: Option<&Seat>) -> Result<(), RaftRefusal> {
         if header.cluster != self.cluster {
             let (expected, found) = (self.cluster.clone(), header.cluster.clone());
-            return Err(Refusal::Cluster { expected, found });
+            return Err(RaftRefusal::Cluster { expected, found });
         }
         if header.generation != self.generation {
             let (expected, found) = (self.generation, header.generation);
-            return Err(Refusal::Generation { expected, found });
+            return Err(RaftRefusal::Generation { expected, found });
         }
         if header.to.node != self.party.node || header.to.name != self.party.name {
             let (expected, found) = (Box::new(self.party.clone()), Box::new(header.to.clone()));
-            return Err(Refusal::Receiver { expected, found });
+            return Err(RaftRefusal::Receiver { expected, found });
         }
         if header.to.incarnation != self.party.incarnation {
             let (expected, found) = (self.party.incarnation, header.to.incarnation);
-            return Err(Refusal::ReceiverIncarnation { expected, found });
+            return Err(RaftRefusal::ReceiverIncarnation { expected, found });
         }
         if header.from.node == self.party.node {
-            return Err(Refusal::OwnNumber { node: self.party.node, name: header.from.name.clone() });
+            return Err(RaftRefusal::OwnNumber { node: self.party.node, name: header.from.name.clone() });
         }
         let Some(seat) = seat else {
             return Ok(());
         };
         if seat.name != header.from.name {
             let (expected, found) = (seat.name.clone(), header.from.name.clone());
-            return Err(Refusal::Sender { node: header.from.node, expected, found });
+            return Err(RaftRefusal::Sender { node: header.from.node, expected, found });
         }
         if header.from.incarnation < seat.incarnation {
             let (expected, found) = (seat.incarnation, header.from.incarnation);
-            return Err(Refusal::SenderIncarnation { name: seat.name.clone(), expected, found });
+            return Err(RaftRefusal::SenderIncarnation { name: seat.name.clone(), expected, found });
         }
         Ok(())
     }

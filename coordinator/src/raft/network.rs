@@ -8,7 +8,7 @@ mod snapshot;
 use super::convert;
 use super::limits::SNAPSHOT_FRAME_BYTES;
 use super::peers::{Call, Lane, Peers, describe};
-use super::types::{Node, OrSnapshot, OrVote, Types};
+use super::types::{OrSnapshot, OrVote, RaftNode, Types};
 use bytes::Bytes;
 use futures::Stream;
 use lockkeeper_core::ids::NodeId;
@@ -44,7 +44,7 @@ impl Network {
         Self { peers }
     }
 
-    fn connection(&self, target: u64, node: &Node, lane: Lane) -> Connection {
+    fn connection(&self, target: u64, node: &RaftNode, lane: Lane) -> Connection {
         let node_id = NodeId(target);
         self.peers.seat(node_id, &node.clone().into());
         Connection { peers: self.peers.clone(), node: node_id, lane }
@@ -55,11 +55,11 @@ impl<Rt: AsyncRuntime> RaftNetworkFactory<Types<Rt>> for Network {
     type Network = Connection;
 
     /// For entries, and for votes and hand-over, which choose their own lane.
-    async fn new_client(&mut self, target: u64, node: &Node) -> Connection {
+    async fn new_client(&mut self, target: u64, node: &RaftNode) -> Connection {
         self.connection(target, node, Lane::Log)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Connection {
+    async fn new_heartbeat_client(&mut self, target: u64, node: &RaftNode) -> Connection {
         self.connection(target, node, Lane::Pulse)
     }
 }

@@ -1,6 +1,6 @@
 //! Whether a connection belongs to the node that a call says it comes from.
 
-use super::refusal::Refusal;
+use super::refusal::RaftRefusal;
 use crate::peers::incumbents::{Incumbents, Speaker};
 use lockkeeper_proto::port::Clock;
 use lockkeeper_proto::transport::{PeerIdentity, PeerInfo};
@@ -13,14 +13,14 @@ use tonic::Extensions;
 pub trait PeerCheck: Send + Sync + 'static {
     /// # Errors
     /// When the connection belongs to somebody else.
-    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), Refusal>;
+    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), RaftRefusal>;
 }
 
 impl<F> PeerCheck for F
 where
-    F: Fn(&Header, &Extensions) -> Result<(), Refusal> + Send + Sync + 'static,
+    F: Fn(&Header, &Extensions) -> Result<(), RaftRefusal> + Send + Sync + 'static,
 {
-    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), Refusal> {
+    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), RaftRefusal> {
         self(header, connection)
     }
 }
@@ -30,7 +30,7 @@ where
 pub struct CertificateCheck;
 
 impl PeerCheck for CertificateCheck {
-    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), Refusal> {
+    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), RaftRefusal> {
         let proven = connection.get::<PeerInfo>().map(|info| &info.identity);
         if let Some(PeerIdentity::Node { cluster, name, incarnation }) = proven
             && *cluster == header.cluster
@@ -39,7 +39,7 @@ impl PeerCheck for CertificateCheck {
         {
             return Ok(());
         }
-        Err(Refusal::Impostor {
+        Err(RaftRefusal::Impostor {
             claimed: format!("node {} (incarnation {})", header.from.name, header.from.incarnation),
             proven: proven.map_or_else(|| "nobody".to_owned(), ToString::to_string),
         })
@@ -55,7 +55,7 @@ pub struct OneOfEach {
 }
 
 impl PeerCheck for OneOfEach {
-    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), Refusal> {
+    fn check(&self, header: &Header, connection: &Extensions) -> Result<(), RaftRefusal> {
         CertificateCheck.check(header, connection)?;
         let speaker = Speaker {
             incarnation: header.from.incarnation,

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 
 /// Why a call was refused. `expected` is what this node knows, `found` what the call says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RaftRefusal {
     /// The caller is of another cluster.
     #[error("LK3301: this is cluster {expected}, the call is for {found}")]
     Cluster {
@@ -91,7 +91,7 @@ pub enum Refusal {
     Stream(&'static str),
 }
 
-impl Refusal {
+impl RaftRefusal {
     /// Its code, as in `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {

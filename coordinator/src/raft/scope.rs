@@ -22,7 +22,7 @@ pub struct ScopeLayer {
 
 /// A service each of whose requests runs in a scope.
 #[derive(Debug, Clone)]
-pub struct Scope<S> {
+pub struct ScopedService<S> {
     inner: S,
     seed: Arc<AtomicU64>,
 }
@@ -40,13 +40,13 @@ impl ScopeLayer {
 }
 
 impl<S> Layer<S> for ScopeLayer {
-    type Service = Scope<S>;
-    fn layer(&self, inner: S) -> Scope<S> {
-        Scope { inner, seed: self.seed.clone() }
+    type Service = ScopedService<S>;
+    fn layer(&self, inner: S) -> ScopedService<S> {
+        ScopedService { inner, seed: self.seed.clone() }
     }
 }
 
-impl<S, R> Service<R> for Scope<S>
+impl<S, R> Service<R> for ScopedService<S>
 where
     S: Service<R>,
     S::Future: Send + 'static,

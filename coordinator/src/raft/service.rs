@@ -7,7 +7,7 @@ use super::fatal::Fatal;
 use super::handle::RaftHandle;
 use super::limits::MESSAGE_BYTES_MAX;
 use super::peer_check::PeerCheck;
-use super::refusal::Refusal;
+use super::refusal::RaftRefusal;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use lockkeeper_proto::pb;
@@ -45,7 +45,7 @@ impl RaftService {
 }
 
 fn unreadable(error: WireError) -> Status {
-    Refusal::Message(error).to_status()
+    RaftRefusal::Message(error).to_status()
 }
 
 /// The caller tries again elsewhere or later; the reason is this node's own business and in its log.
@@ -114,6 +114,6 @@ where
 {
     let frame = tokio::time::timeout(super::limits::FRAME_TIMEOUT, frames.message())
         .await
-        .map_err(|_| Refusal::Stream("the next frame did not come in time").to_status())??;
+        .map_err(|_| RaftRefusal::Stream("the next frame did not come in time").to_status())??;
     frame.map(T::try_from).transpose().map_err(unreadable)
 }

@@ -3,7 +3,7 @@
 use super::convert;
 use super::machine::{Machine, SnapshotJob};
 use super::store::{Blocking, Store};
-use super::types::{OrLogId, OrPayload, OrSnapshot, OrSnapshotMeta, OrStoredMembership, Reply, Types};
+use super::types::{EncodedReply, OrLogId, OrPayload, OrSnapshot, OrSnapshotMeta, OrStoredMembership, Types};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use lockkeeper_core::ids::LogIndex;
@@ -64,11 +64,11 @@ impl<Rt: AsyncRuntime> RaftStateMachine<Types<Rt>> for StateMachine {
             let reply = {
                 let mut applied = self.applied();
                 let reply = match entry.payload {
-                    OrPayload::Blank => Reply::default(),
-                    OrPayload::Normal(command) => Reply(applied.machine.apply(index, &command.0)),
+                    OrPayload::Blank => EncodedReply::default(),
+                    OrPayload::Normal(command) => EncodedReply(applied.machine.apply(index, &command.0)),
                     OrPayload::Membership(membership) => {
                         applied.membership = OrStoredMembership::new(Some(entry.log_id), membership);
-                        Reply::default()
+                        EncodedReply::default()
                     }
                 };
                 applied.last = Some(entry.log_id);

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// What a node is in its group at the moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum GroupStanding {
     /// Holds the log and has no vote, or is not admitted yet.
     #[default]
     Learner,
@@ -26,7 +26,7 @@ pub enum Standing {
 
 /// How far the leader knows a peer to be.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct PeerProgress {
     /// The last entry known to be on the peer's disk.
     pub matched: Option<LogIndex>,
     /// When the peer last answered.
@@ -37,7 +37,7 @@ pub struct Progress {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RaftStatus {
     /// What this node is.
-    pub standing: Standing,
+    pub standing: GroupStanding,
     /// Who leads, as far as this node knows; stays until it knows better, see [`super::RaftHandle::leader_heard`].
     pub leader: Option<NodeId>,
     /// Raft's clock.
@@ -59,7 +59,7 @@ pub struct RaftStatus {
     /// Whether [`Self::membership`] is committed.
     pub membership_committed: bool,
     /// The others, while this node leads; empty otherwise.
-    pub peers: BTreeMap<NodeId, Progress>,
+    pub peers: BTreeMap<NodeId, PeerProgress>,
     /// When a quorum last confirmed this node as leader; none while it does not lead.
     pub quorum_acked: Option<Instant>,
 }
@@ -106,7 +106,7 @@ impl RaftStatus {
 
     /// The other voters that were heard within `silence`, those with most entries first, then by number.
     pub fn successors(&self, own: NodeId, silence: Duration) -> Vec<NodeId> {
-        let heard = |progress: &Progress| progress.heard.is_some_and(|heard| heard.elapsed() <= silence);
+        let heard = |progress: &PeerProgress| progress.heard.is_some_and(|heard| heard.elapsed() <= silence);
         let mut found: Vec<_> = self
             .voters()
             .into_iter()

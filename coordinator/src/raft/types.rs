@@ -21,15 +21,15 @@ pub struct Types<Rt>(PhantomData<fn() -> Rt>);
 
 /// A command of the replicated state machine. Opaque: its format and version are the core's.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Command(pub Vec<u8>);
+pub struct EncodedCommand(pub Vec<u8>);
 
 /// What the state machine answered to a command. Opaque, and never sent between nodes.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply(pub Vec<u8>);
+pub struct EncodedReply(pub Vec<u8>);
 
 /// A node as openraft stores it in a membership. The same as [`Seat`], which belongs to another crate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Node {
+pub struct RaftNode {
     /// Its name in the cluster file.
     pub name: MemberName,
     /// `host:port`.
@@ -41,23 +41,23 @@ pub struct Node {
 pub(super) type OrLeaderId = LeaderId<u64, u64>;
 pub(super) type OrLogId = openraft::LogId<OrLeaderId>;
 pub(super) type OrVote = openraft::Vote<OrLeaderId>;
-pub(super) type OrPayload = openraft::EntryPayload<Command, OrMembership>;
+pub(super) type OrPayload = openraft::EntryPayload<EncodedCommand, OrMembership>;
 pub(super) type OrEntry = openraft::Entry<OrLeaderId, OrPayload>;
-pub(super) type OrMembership = openraft::Membership<u64, Node>;
+pub(super) type OrMembership = openraft::Membership<u64, RaftNode>;
 pub(super) type OrStoredMembership = openraft::StoredMembership<OrLeaderId, OrMembership>;
 pub(super) type OrSnapshotMeta = openraft::storage::SnapshotMeta<OrLeaderId, OrMembership>;
 pub(super) type OrSnapshot = openraft::storage::Snapshot<OrLeaderId, OrMembership, bytes::Bytes>;
 
 impl<Rt: AsyncRuntime> RaftTypeConfig for Types<Rt> {
-    type D = Command;
-    type R = Reply;
+    type D = EncodedCommand;
+    type R = EncodedReply;
     type NodeId = u64;
-    type Node = Node;
+    type Node = RaftNode;
     type Term = u64;
     type LeaderId = OrLeaderId;
     type Vote = OrVote;
     type Membership = OrMembership;
-    type MembershipEdit = openraft::ChangeMembers<u64, Node>;
+    type MembershipEdit = openraft::ChangeMembers<u64, RaftNode>;
     type Payload = OrPayload;
     type Entry = OrEntry;
     type AsyncRuntime = Rt;
@@ -107,28 +107,28 @@ impl<Rt> Ord for Types<Rt> {
 }
 
 // Commands may hold captured settings; a log line says how long they are and nothing else.
-impl fmt::Debug for Command {
+impl fmt::Debug for EncodedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Command({} bytes)", self.0.len())
     }
 }
-impl fmt::Display for Command {
+impl fmt::Display for EncodedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
     }
 }
-impl fmt::Debug for Reply {
+impl fmt::Debug for EncodedReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Reply({} bytes)", self.0.len())
     }
 }
-impl fmt::Display for Reply {
+impl fmt::Display for EncodedReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
     }
 }
 
-impl Default for Node {
+impl Default for RaftNode {
     /// Asked for by openraft's storage suite; nothing else makes one.
     #[expect(clippy::unwrap_used, reason = "the literal is a valid name")]
     fn default() -> Self {
@@ -140,14 +140,14 @@ impl Default for Node {
     }
 }
 
-impl From<Seat> for Node {
+impl From<Seat> for RaftNode {
     fn from(seat: Seat) -> Self {
         Self { name: seat.name, address: seat.address, incarnation: seat.incarnation }
     }
 }
 
-impl From<Node> for Seat {
-    fn from(node: Node) -> Self {
+impl From<RaftNode> for Seat {
+    fn from(node: RaftNode) -> Self {
         Self { name: node.name, address: node.address, incarnation: node.incarnation }
     }
 }

@@ -3,7 +3,7 @@
 use crate::{group::consensus::Leadership, peers::sight::Sightings};
 use axum::{Router, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing::get};
 use lockkeeper_core::{
-    rollout::state::OwedState,
+    rollout::state::RevertState,
     view::{RolloutView, rollout_view},
 };
 use lockkeeper_proto::port::{Clock, View};
@@ -67,13 +67,16 @@ impl MetricsSource {
         put("raft_voters", "Voters", u64::try_from(leadership.voters.len()).unwrap_or(0));
         put("log_applied", "Last applied log index", view.applied.0);
         let rollout = view.state.rollout.as_ref();
-        let owed = |r: &lockkeeper_core::rollout::Rollout| {
-            r.owed.values().filter(|o| matches!(o.state, OwedState::Intent | OwedState::Owed)).count()
+        let to_revert = |r: &lockkeeper_core::rollout::Rollout| {
+            r.temporary_changes
+                .values()
+                .filter(|o| matches!(o.state, RevertState::Intent | RevertState::ToRevert))
+                .count()
         };
         put(
             "owed",
             "Temporary changes that are not reverted yet",
-            rollout.map_or(0, |r| u64::try_from(owed(r)).unwrap_or(0)),
+            rollout.map_or(0, |r| u64::try_from(to_revert(r)).unwrap_or(0)),
         );
         put(
             "rollout_failures",

@@ -283,22 +283,22 @@ async fn each_reason_to_refuse_has_its_code_and_uses_no_token() {
 }
 
 #[tokio::test]
-async fn the_secret_is_not_sent_to_a_stranger() {
-    let (ours, stranger) = (Group::new("c-1"), Group::new("c-1"));
-    let wrong = stranger.open().await;
+async fn the_secret_is_not_sent_to_an_unknown_client() {
+    let (ours, unknown) = (Group::new("c-1"), Group::new("c-1"));
+    let wrong = unknown.open().await;
     let error = join_as(&ours.token("n2", &[&wrong]), 2).await.unwrap_err();
     assert_eq!(error.code(), "LK4309");
     assert!(error.to_string().contains("LK4014"), "{error}");
-    assert_eq!(stranger.asked(), 0, "the stranger heard something");
+    assert_eq!(unknown.asked(), 0, "the stranger heard something");
     // The same port does answer its own tokens, so the test could have failed.
-    assert!(join_as(&stranger.token("n2", &[&wrong]), 2).await.is_ok());
-    assert_eq!(stranger.asked(), 1);
+    assert!(join_as(&unknown.token("n2", &[&wrong]), 2).await.is_ok());
+    assert_eq!(unknown.asked(), 1);
 }
 
 #[tokio::test]
 async fn every_address_is_tried_until_somebody_decides() {
-    let (group, stranger) = (Group::new("c-1"), Group::new("c-2"));
-    let (good, wrong) = (group.open().await, stranger.open().await);
+    let (group, unknown) = (Group::new("c-1"), Group::new("c-2"));
+    let (good, wrong) = (group.open().await, unknown.open().await);
     // No port that was free a moment ago: another test may have it by now.
     let closed = "127.0.0.1:1";
     let token = group.token("n2", &[closed, &wrong, "nonsense", &good]);

@@ -13,7 +13,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_kit::wait::eventually as until;
 use lockkeeper_proto::{
-    port::{Clock, Group, GroupError, Instance, Proposal, View},
+    port::{AgentInstance, Clock, Group, GroupError, Proposal, View},
     transport::{
         Accepted, Credentials, ListenLimits, PeerIdentity, Revocations, Subject, Tls, TlsDialer, lifetime,
         listen, renewing_server,
@@ -162,7 +162,7 @@ impl Rig {
         let other = Arc::new(Other { state, keys, clock: self.clock.clone(), asked: AtomicU64::new(0) });
         let service = renew_service(other.clone());
         tokio::spawn(async move {
-            let _doors = (peers, joining);
+            let _listeners = (peers, joining);
             renewing_server().add_service(service).serve_with_incoming(renewing).await
         });
         (other, address.to_string())
@@ -191,7 +191,7 @@ impl Rig {
             store: store.clone(),
             dialer: Arc::new(TlsDialer::new(tls.clone())),
             clock: self.clock.clone(),
-            instance: Instance::default(),
+            instance: AgentInstance::default(),
             credentials,
         };
         tokio::spawn(keeper.run());

@@ -1,8 +1,8 @@
 //! Peers that hang, connections that die in silence, leaders that are cut off.
 
-use super::bed::{Bed, FailingDisk, Ledger, PATIENCE, Valves, Way, marker, name, until};
+use super::bed::{Bed, FailingDisk, PATIENCE, Recorder, Valves, Way, marker, name, until};
 use lockkeeper_coordinator::raft::{
-    self, Blocking, Fatal, Production, RaftError, RaftStatus, Setup, Standing, Store, Tuning, limits,
+    self, Blocking, Fatal, GroupStanding, Production, RaftError, RaftStatus, Setup, Store, Tuning, limits,
 };
 use lockkeeper_core::ids::NodeId;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ async fn a_hung_follower_holds_nobody_up_and_catches_up_when_it_is_back() {
     assert_eq!(commands.len(), 100);
     // It was no use as a candidate meanwhile, and it must not depose a leader that is well.
     let status = bed.handle(leader).status().borrow().clone();
-    assert_eq!((status.standing, status.term), (Standing::Leader, term));
+    assert_eq!((status.standing, status.term), (GroupStanding::Leader, term));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -88,14 +88,14 @@ async fn a_restarted_node_does_not_depose_a_leader_that_is_well() {
         bed.agree(index).await;
     }
     let status = bed.handle(leader).status().borrow().clone();
-    assert_eq!((status.standing, status.term), (Standing::Leader, term));
+    assert_eq!((status.standing, status.term), (GroupStanding::Leader, term));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_node_whose_disk_fails_says_so_and_acknowledges_nothing() {
     let disk = FailingDisk::default();
     let store = Store::create_backend(disk.clone(), &marker(NodeId(1)), Blocking::Threads).unwrap();
-    let (machine, ledger) = Ledger::new();
+    let (machine, recorded) = Recorder::new();
     let setup = Setup {
         name: name(NodeId(1)),
         store,
@@ -116,6 +116,6 @@ async fn a_node_whose_disk_fails_says_so_and_acknowledges_nothing() {
     assert!(matches!(refused, RaftError::Fatal(_) | RaftError::Unknown), "found {refused:?}");
     let why = tokio::time::timeout(PATIENCE, fatal.wait_for(Option::is_some)).await.unwrap();
     assert!(matches!(*why.unwrap(), Some(Fatal::Store(_))));
-    assert_eq!(ledger.borrow().commands, [b"on disk".to_vec()]);
+    assert_eq!(recorded.borrow().commands, [b"on disk".to_vec()]);
     tokio::time::timeout(PATIENCE, handle.shutdown()).await.expect("it still stops");
 }

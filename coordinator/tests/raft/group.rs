@@ -1,7 +1,7 @@
 //! A group of real nodes: elects, commits, loses its leader, restarts, grows, hands over.
 
 use super::bed::{Bed, PATIENCE, Way, steady, until};
-use lockkeeper_coordinator::raft::{RaftError, Standing, Tuning, limits};
+use lockkeeper_coordinator::raft::{GroupStanding, RaftError, Tuning, limits};
 use lockkeeper_core::ids::{LogIndex, NodeId};
 use lockkeeper_proto::wire::raft::Term;
 use std::collections::BTreeSet;
@@ -56,11 +56,14 @@ async fn the_reply_is_the_state_machines_and_only_the_leader_answers() {
     let (index, reply) = bed.handle(leader).propose(b"hello".to_vec()).await.unwrap();
     assert_eq!(reply, format!("{index}:5").into_bytes());
     assert!(bed.handle(leader).linearizable_read().await.unwrap() >= index);
-    assert!(bed.nodes[&leader].ledger.borrow().applied >= index, "a read shows what was committed before it");
+    assert!(
+        bed.nodes[&leader].recorded.borrow().applied >= index,
+        "a read shows what was committed before it"
+    );
 
     let follower = NodeId(leader.0 % 3 + 1);
     let seen = until(bed.handle(follower), "knows the leader", |status| status.leader == Some(leader)).await;
-    assert_eq!(seen.standing, Standing::Follower);
+    assert_eq!(seen.standing, GroupStanding::Follower);
     let expected = RaftError::NotLeader { leader: Some(Box::new((leader, bed.seat(leader)))) };
     assert_eq!(bed.handle(follower).propose(b"x".to_vec()).await.unwrap_err(), expected);
     assert_eq!(bed.handle(follower).linearizable_read().await.unwrap_err(), expected);
@@ -86,8 +89,8 @@ async fn the_largest_command_reaches_everybody() {
     let answer = bed.handle(NodeId(1)).propose(vec![7; limits::COMMAND_BYTES_MAX]).await;
     assert!(matches!(answer, Ok(_) | Err(RaftError::Timeout { .. })), "found {answer:?}");
     for node in bed.nodes.values() {
-        let mut ledger = node.ledger.clone();
-        let seen = ledger.wait_for(|book| !book.commands.is_empty());
+        let mut recorded = node.recorded.clone();
+        let seen = recorded.wait_for(|book| !book.commands.is_empty());
         let seen = tokio::time::timeout(PATIENCE, seen).await.expect("it never arrives").unwrap();
         assert_eq!(seen.commands[0].len(), limits::COMMAND_BYTES_MAX);
     }
@@ -124,7 +127,7 @@ async fn a_learner_joins_when_the_log_is_gone_by_a_snapshot_of_some_megabytes() 
     bed.kill(NodeId(2));
     bed.kill(NodeId(3));
     bed.start(NodeId(3)).await;
-    assert!(bed.nodes[&NodeId(3)].ledger.borrow().commands.len() >= 150);
+    assert!(bed.nodes[&NodeId(3)].recorded.borrow().commands.len() >= 150);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -140,7 +143,7 @@ async fn leadership_is_handed_over_at_once_and_only_to_who_can_take_it() {
     assert_eq!((seen.leader, seen.term), (Some(to), Term(term.0 + 1)));
     let index = bed.write(b"after the hand-over").await;
     bed.agree(index).await;
-    until(bed.handle(to), "it knows that it leads", |status| status.standing == Standing::Leader).await;
+    until(bed.handle(to), "it knows that it leads", |status| status.standing == GroupStanding::Leader).await;
 
     let nobody = bed.handle(to).transfer_leader(NodeId(9)).await.unwrap_err();
     assert_eq!(nobody, RaftError::NotThere { node: NodeId(9), needed: "a voter" });
@@ -164,7 +167,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over_first() {
     until(bed.handle(leader), "both answer", |status| status.successors(leader, fresh).len() == 2).await;
     bed.handle(leader).shutdown().await;
     let last =
-        until(bed.handle(leader), "it has stopped", |status| status.standing == Standing::Stopped).await;
+        until(bed.handle(leader), "it has stopped", |status| status.standing == GroupStanding::Stopped).await;
     assert!(
         last.leader.is_some_and(|new| new != leader),
         "it saw its successor lead before it stopped: {last:#?}"
@@ -217,7 +220,7 @@ async fn voters_come_and_go_one_at_a_time() {
 
     // A leader may remove itself: it goes on until the others have it, and then hands over.
     first.set_voters(BTreeSet::from([NodeId(3)])).await.unwrap();
-    until(bed.handle(NodeId(3)), "node 3 leads", |status| status.standing == Standing::Leader).await;
+    until(bed.handle(NodeId(3)), "node 3 leads", |status| status.standing == GroupStanding::Leader).await;
     bed.handle(NodeId(3)).propose(b"the last one".to_vec()).await.unwrap();
 }
 

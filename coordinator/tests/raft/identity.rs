@@ -1,7 +1,7 @@
 //! Who may speak: every wrong header is refused by name, before Raft sees the call.
-use super::bed::{Bed, Ledger, Valves, marker, name};
+use super::bed::{Bed, Recorder, Valves, marker, name};
 use lockkeeper_coordinator::raft::{
-    self, Blocking, CertificateCheck, Local, PeerCheck, Production, RaftService, Refusal, Setup, Store,
+    self, Blocking, CertificateCheck, Local, PeerCheck, Production, RaftRefusal, RaftService, Setup, Store,
 };
 use lockkeeper_core::identity::Role;
 use lockkeeper_core::ids::{ActorName, ClusterId, Generation, Incarnation, NodeId};
@@ -121,7 +121,7 @@ async fn a_stream_without_header_and_a_false_snapshot_are_refused() {
 async fn a_right_header_on_somebody_elses_connection_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::create(&directory.path().join("raft.redb"), &marker(NodeId(1)), Blocking::Threads);
-    let (machine, _) = Ledger::new();
+    let (machine, _) = Recorder::new();
     let setup = Setup {
         name: name(NodeId(1)),
         store: store.unwrap(),
@@ -174,7 +174,7 @@ fn the_certificate_must_be_that_of_the_sender() {
     }
     assert!(matches!(
         CertificateCheck.check(&header(), &tonic::Extensions::new()),
-        Err(Refusal::Impostor { .. })
+        Err(RaftRefusal::Impostor { .. })
     ));
 }
 

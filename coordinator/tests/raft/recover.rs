@@ -1,13 +1,13 @@
 //! When the quorum is gone for good: one store is read with nobody running, and a new generation goes on from it.
-use super::bed::{Bed, Ledger, marker, steady, until};
+use super::bed::{Bed, Recorder, marker, steady, until};
 use lockkeeper_coordinator::raft::{
-    Blocking, Founding, Machine, Marker, Offline, Standing, Store, StoreError, StoreMarker, Tuning, Upto,
+    Blocking, Founding, GroupStanding, Machine, Marker, Offline, Store, StoreError, StoreMarker, Tuning, Upto,
 };
 use lockkeeper_core::ids::{Generation, LogIndex, NodeId};
 use std::time::Duration;
 
 fn commands(offline: &Offline, upto: Upto) -> (Vec<Vec<u8>>, Vec<u8>) {
-    let (mut machine, book) = Ledger::new();
+    let (mut machine, book) = Recorder::new();
     let end = offline.replay(&mut machine, upto).unwrap();
     let book = book.borrow().clone();
     assert_eq!(end, Some(book.applied));
@@ -64,12 +64,16 @@ async fn a_store_can_be_read_and_founded_anew_without_quorum() {
     // One of the old group comes back to life; neither hears the other.
     bed.start(NodeId(1)).await;
     let founder = bed.handle(NodeId(2));
-    until(founder, "the founder leads alone", |status| status.standing == Standing::Leader).await;
+    until(founder, "the founder leads alone", |status| status.standing == GroupStanding::Leader).await;
     let (index, _) = founder.propose(b"new generation".to_vec()).await.unwrap();
     assert!(index > LogIndex(after.index.0), "tokens only rise");
-    let book = bed.nodes[&NodeId(2)].ledger.borrow().commands.clone();
+    let book = bed.nodes[&NodeId(2)].recorded.borrow().commands.clone();
     assert_eq!(book[..expected.len()], expected);
     assert_eq!(book.last().unwrap(), b"new generation");
     let old = bed.handle(NodeId(1)).status().borrow().clone();
-    assert_ne!(old.standing, Standing::Leader, "one of three is no quorum, and the founder gives it no vote");
+    assert_ne!(
+        old.standing,
+        GroupStanding::Leader,
+        "one of three is no quorum, and the founder gives it no vote"
+    );
 }

@@ -1,7 +1,7 @@
 //! The same code on the runtime of simulation: no thread, and every request in a scope of its own.
-use super::bed::{Ledger, PATIENCE, Valves, marker, name, steady, until};
+use super::bed::{PATIENCE, Recorder, Valves, marker, name, steady, until};
 use lockkeeper_coordinator::raft::{
-    self, Blocking, RaftHandle, RaftService, ScopeLayer, Setup, Simulation, Standing, Store, Tuning,
+    self, Blocking, GroupStanding, RaftHandle, RaftService, ScopeLayer, Setup, Simulation, Store, Tuning,
 };
 use lockkeeper_core::ids::{Incarnation, NodeId};
 use lockkeeper_proto::wire::raft::Seat;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 async fn start(scope: &ScopeLayer, id: NodeId, directory: &std::path::Path) -> (RaftHandle, SocketAddr) {
     let path = directory.join(format!("{id}.redb"));
-    let (machine, _) = Ledger::new();
+    let (machine, _) = Recorder::new();
     let setup = Setup {
         name: name(id),
         store: Store::create(&path, &marker(id), Blocking::Inline).unwrap(),
@@ -58,7 +58,7 @@ async fn two_nodes_run_on_the_runtime_of_simulation() {
             until(&first, "caught up", |status| status.caught_up(NodeId(2))).await;
             first.set_voters(BTreeSet::from([NodeId(1), NodeId(2)])).await.unwrap();
             first.transfer_leader(NodeId(2)).await.unwrap();
-            until(&second, "leads", |status| status.standing == Standing::Leader).await;
+            until(&second, "leads", |status| status.standing == GroupStanding::Leader).await;
             // The read first: it waits for the quorum that a command needs.
             second.linearizable_read().await.unwrap();
             second.propose(b"after".to_vec()).await.unwrap();

@@ -10,7 +10,7 @@ const BODY_MAX: usize = 1024 * 1024;
 
 /// An answer, read whole.
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     /// Status.
     pub status: StatusCode,
     /// Headers.
@@ -30,7 +30,7 @@ pub fn parse(url: &str) -> Option<Url> {
 
 /// What is asked of a server.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Ask<'a> {
+pub struct HttpRequest<'a> {
     /// What is handed over; none asks for a page.
     pub json: Option<&'a str>,
     /// It is put there, instead of posted.
@@ -55,7 +55,7 @@ pub struct Ask<'a> {
     pub status_only: bool,
 }
 
-impl<'a> Ask<'a> {
+impl<'a> HttpRequest<'a> {
     /// Asks for a page, and accepts this certificate.
     pub fn trusting(https: &'a Https) -> Self {
         let set = |text: &'a String| (!text.is_empty()).then_some(text.as_str());
@@ -79,11 +79,11 @@ pub(crate) async fn container_address(host: &str) -> String {
 }
 
 /// Asks for a page, or hands JSON over. No error holds the URL.
-pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
+pub async fn exchange(url: &Url, ask: HttpRequest<'_>) -> Result<HttpResponse, String> {
     let method = match ask {
-        Ask { json: None, .. } => Method::GET,
-        Ask { put: true, .. } => Method::PUT,
-        Ask { put: false, .. } => Method::POST,
+        HttpRequest { json: None, .. } => Method::GET,
+        HttpRequest { put: true, .. } => Method::PUT,
+        HttpRequest { put: false, .. } => Method::POST,
     };
     let (mut builder, mut url) = (client(url, ask).await?, url.clone());
     if let Some(name) = url.domain().filter(|name| lockkeeper_core::compose::service_at(name).is_some()) {
@@ -127,10 +127,10 @@ pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
         }
         body.extend_from_slice(&chunk);
     }
-    Ok(Answer { status: response.status(), headers: std::mem::take(response.headers_mut()), body })
+    Ok(HttpResponse { status: response.status(), headers: std::mem::take(response.headers_mut()), body })
 }
 
-async fn client(url: &Url, ask: Ask<'_>) -> Result<ClientBuilder, String> {
+async fn client(url: &Url, ask: HttpRequest<'_>) -> Result<ClientBuilder, String> {
     // Plain HTTP works on a host without any CA.
     let needs_tls = url.scheme() == "https" || ask.proxy.is_some_and(|proxy| proxy.scheme() == "https");
     let tls = match needs_tls {
@@ -212,8 +212,11 @@ mod tests {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, certificate).unwrap();
             let ca = file.path().to_str().filter(|_| pinned);
-            let answer =
-                exchange(&uri, Ask { json: Some("{}"), ca, server_name, unverified, ..Ask::default() }).await;
+            let answer = exchange(
+                &uri,
+                HttpRequest { json: Some("{}"), ca, server_name, unverified, ..HttpRequest::default() },
+            )
+            .await;
             answer.map(|answer| String::from_utf8(answer.body).unwrap())
         };
         assert!(asked(Some("Admin.example"), true, false).await.unwrap().contains("host: admin.example:"));
@@ -233,11 +236,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_certified_server_is_posted_to_and_a_stranger_is_not() {
+    async fn a_certified_server_is_posted_to_and_an_unknown_client_is_not() {
         let (uri, certificate) = server().await;
         let ca = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&ca, certificate).unwrap();
-        let ask = Ask { json: Some("{\"id\":\"h1\"}"), ca: ca.path().to_str(), ..Ask::default() };
+        let ask =
+            HttpRequest { json: Some("{\"id\":\"h1\"}"), ca: ca.path().to_str(), ..HttpRequest::default() };
         let answer = exchange(&uri, ask).await.unwrap();
         let heard = String::from_utf8(answer.body).unwrap();
         assert_eq!(answer.status.as_u16(), 202);
@@ -247,7 +251,8 @@ mod tests {
         );
 
         let (uri, _) = server().await;
-        let refused = exchange(&uri, Ask { json: Some("{}"), ..Ask::default() }).await.unwrap_err();
+        let refused =
+            exchange(&uri, HttpRequest { json: Some("{}"), ..HttpRequest::default() }).await.unwrap_err();
         assert!(refused.contains("certificate") && !refused.contains("hook"), "{refused}");
     }
 }

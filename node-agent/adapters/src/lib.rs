@@ -45,5 +45,5 @@ pub mod windows;
 pub use code::HostCode;
 pub use database_means::database_means;
 pub use runner::step_runner_main;
-pub use steps::Settings;
+pub use steps::HostSettings;
 pub use system::SystemHost;

@@ -2,7 +2,7 @@
 
 use crate::{
     exec::{Job, direct},
-    http::{Ask, exchange, parse},
+    http::{HttpRequest, exchange, parse},
     secret,
 };
 use lockkeeper_agent::host::Failure;
@@ -19,7 +19,7 @@ pub const LIMIT: Millis = Millis::from_secs(30);
 
 /// Posts `json` to a URL, or to the one that a reference to a secret holds; any 2xx took the notice. No error shows the URL.
 pub async fn post(address: &str, route: &NoticeRoute, json: &str) -> Result<(), String> {
-    in_time(request(address, "", route, Ask { json: Some(json), ..Ask::default() })).await
+    in_time(request(address, "", route, HttpRequest { json: Some(json), ..HttpRequest::default() })).await
 }
 
 /// Says `json` in a room. Matrix drops what it has got under the same id.
@@ -27,7 +27,12 @@ pub async fn chat(room: &Chat, route: &NoticeRoute, id: &str, json: &str) -> Res
     let Some(token) = &room.token else { return post(&room.address, route, json).await };
     in_time(async {
         let token = secret::resolve(token).await.map_err(|failure| failure.to_string())?;
-        let ask = Ask { json: Some(json), put: true, token: Some(token.expose_secret()), ..Ask::default() };
+        let ask = HttpRequest {
+            json: Some(json),
+            put: true,
+            token: Some(token.expose_secret()),
+            ..HttpRequest::default()
+        };
         request(&room.address, &format!("/{id}"), route, ask).await
     })
     .await
@@ -48,13 +53,13 @@ async fn url(address: &str, more: &str) -> Result<Url, String> {
     url.ok_or_else(|| "the secret holds no http:// or https:// URL".to_owned())
 }
 
-async fn request(address: &str, more: &str, route: &NoticeRoute, ask: Ask<'_>) -> Result<(), String> {
+async fn request(address: &str, more: &str, route: &NoticeRoute, ask: HttpRequest<'_>) -> Result<(), String> {
     let proxy = match &route.proxy {
         Some(proxy) => Some(url(proxy, "").await.map_err(|why| format!("proxy: {why}"))?),
         None => None,
     };
     // A 2xx whose body is cut off or too long must not cause a second notice.
-    let ask = Ask { status_only: true, ca: route.ca.as_deref(), proxy: proxy.as_ref(), ..ask };
+    let ask = HttpRequest { status_only: true, ca: route.ca.as_deref(), proxy: proxy.as_ref(), ..ask };
     let why = match exchange(&url(address, more).await?, ask).await {
         Ok(answer) if answer.status.is_success() => return Ok(()),
         Ok(answer) => format!("the server answered {}", answer.status),
@@ -71,5 +76,5 @@ async fn request(address: &str, more: &str, route: &NoticeRoute, ask: Ask<'_>) -
 pub async fn run(argv: &[String], env: BTreeMap<String, String>, input: &str) -> Result<(), Failure> {
     let job = Job { env, ..Job::look(argv.to_vec(), LIMIT) };
     let result = direct::told(&job, input).await?;
-    result.judge(argv.first().map_or("", String::as_str), &[])
+    result.check_exit(argv.first().map_or("", String::as_str), &[])
 }

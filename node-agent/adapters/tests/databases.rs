@@ -8,7 +8,7 @@ mod bed;
 mod steps;
 
 use bed::*;
-use lockkeeper_adapters::{Settings, SystemHost};
+use lockkeeper_adapters::{HostSettings, SystemHost};
 use lockkeeper_agent::{
     host::{DatabaseQuery, FactsQuery, Host},
     isolation::Rules,
@@ -52,7 +52,7 @@ async fn a_look_asks_a_vault_once() {
 }
 
 fn host(bed: &Bed) -> SystemHost {
-    SystemHost::new(Settings {
+    SystemHost::new(HostSettings {
         data_dir: bed.home().join("agent"),
         member: MemberName::new("n2").unwrap(),
         program: "/nowhere".into(),

@@ -9,8 +9,8 @@ mod alfresco;
 mod certificates;
 #[path = "support/drill.rs"]
 mod drill;
-#[path = "support/judge.rs"]
-mod judge;
+#[path = "support/dump_oracle.rs"]
+mod dump_oracle;
 #[path = "support/lock_wait.rs"]
 mod lock_wait;
 #[path = "support/self_test.rs"]
@@ -37,12 +37,12 @@ mod mariadb {
     mod disks;
     mod drill;
     mod fence;
+    mod fencing_table;
     mod filters;
     mod foreign;
     mod galera;
     mod galera_bed;
     mod half;
-    mod ledger;
     mod left;
     mod lockout;
     mod managed;
@@ -54,11 +54,11 @@ mod mariadb {
     mod self_test;
     mod shared;
     mod site;
-    mod strangers;
     mod superuser;
     mod tablespaces;
     mod topology;
     mod trial;
+    mod unknown_clients;
     mod untrusted;
     mod watch;
 }

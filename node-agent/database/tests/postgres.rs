@@ -9,8 +9,8 @@ mod alfresco;
 mod certificates;
 #[path = "support/drill.rs"]
 mod drill;
-#[path = "support/judge.rs"]
-mod judge;
+#[path = "support/dump_oracle.rs"]
+mod dump_oracle;
 #[path = "support/lock_wait.rs"]
 mod lock_wait;
 #[path = "support/self_test.rs"]
@@ -39,9 +39,9 @@ mod postgres {
     mod drill;
     mod failover;
     mod fence;
+    mod fencing_table;
     mod foreign;
     mod jobs;
-    mod ledger;
     mod left;
     mod lockout;
     mod loss;
@@ -56,11 +56,11 @@ mod postgres {
     mod schemas;
     mod self_test;
     mod standbys;
-    mod strangers;
     mod superuser;
     mod surroundings;
     mod trial;
     mod trial_server;
+    mod unknown_clients;
     mod untrusted;
     mod upgrader;
     mod versions;

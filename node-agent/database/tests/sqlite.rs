@@ -7,9 +7,9 @@ mod sqlite {
     mod bed;
     mod cycle;
     mod fence;
+    mod fencing_table;
     mod fingerprint;
     mod foreign;
-    mod ledger;
     mod left;
     mod restore;
 }

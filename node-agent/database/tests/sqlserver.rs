@@ -19,8 +19,8 @@ mod sqlserver {
     mod backup;
     mod bed;
     mod clients;
-    mod door;
-    mod holders;
+    mod lockout;
+    mod migration_accounts;
     mod named;
     mod neighbours;
     mod restore;

@@ -2,7 +2,7 @@
 //!
 //! Knows how to compare then with now. Does not know how the signals are read.
 
-use crate::platform::{Signals, Source};
+use crate::platform::{MachineFact, Signals};
 use lockkeeper_core::ids::{ClusterId, Digest};
 use std::{collections::BTreeSet, fmt};
 
@@ -67,12 +67,12 @@ impl Signal {
     }
 
     /// Where it is read from.
-    pub(super) const fn source(self) -> Source {
+    pub(super) const fn source(self) -> MachineFact {
         match self {
-            Signal::MachineId => Source::MachineId,
-            Signal::Smbios => Source::Smbios,
-            Signal::Cloud => Source::Cloud,
-            Signal::VmGeneration => Source::VmGeneration,
+            Signal::MachineId => MachineFact::MachineId,
+            Signal::Smbios => MachineFact::Smbios,
+            Signal::Cloud => MachineFact::Cloud,
+            Signal::VmGeneration => MachineFact::VmGeneration,
         }
     }
 }
@@ -169,7 +169,7 @@ impl Fingerprint {
     }
 
     /// How `now` differs, as far as the chosen sources go.
-    pub(super) fn changes(&self, now: &Fingerprint, chosen: &BTreeSet<Source>) -> Changes {
+    pub(super) fn changes(&self, now: &Fingerprint, chosen: &BTreeSet<MachineFact>) -> Changes {
         let (mut differ, mut gone) = (Vec::new(), Vec::new());
         for (signal, sealed) in self.signals.iter().filter(|(signal, _)| chosen.contains(&signal.source())) {
             match now.read(*signal) {
@@ -178,7 +178,7 @@ impl Fingerprint {
                 None => gone.push(*signal),
             }
         }
-        let macs = chosen.contains(&Source::Macs);
+        let macs = chosen.contains(&MachineFact::Macs);
         let macs_gone = if macs { self.macs.difference(&now.macs).count() } else { 0 };
         let macs_new = if macs { now.macs.difference(&self.macs).count() } else { 0 };
         Changes { differ, gone, macs_gone, macs_new }

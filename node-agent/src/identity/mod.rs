@@ -10,11 +10,11 @@ pub mod verdict;
 
 pub use error::IdentityError;
 pub use fingerprint::{Changes, Fingerprint, Signal, Strength, WEAK};
-pub use verdict::{Verdict, compare};
+pub use verdict::{IdentityVerdict, compare};
 
 use crate::{
     journal::Disk,
-    platform::{Signals, Source},
+    platform::{MachineFact, Signals},
 };
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, MemberName, NodeId};
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ pub struct Identity {
 
 /// An identity that was compared with this machine and these settings: what opening the store asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Checked {
+pub struct CheckedIdentity {
     /// The identity.
     pub identity: Identity,
     /// How much the comparison proves.
@@ -80,21 +80,23 @@ impl Identity {
         self,
         configured: &MemberName,
         signals: &Signals,
-        chosen: &BTreeSet<Source>,
-    ) -> Result<Checked, IdentityError> {
+        chosen: &BTreeSet<MachineFact>,
+    ) -> Result<CheckedIdentity, IdentityError> {
         if *configured != self.name {
             return Err(IdentityError::Name { configured: configured.clone(), sealed: self.name });
         }
         let changes = match compare(&self.fingerprint, &Fingerprint::seal(&self.cluster, signals), chosen) {
-            Verdict::Same(strength) => return Ok(Checked { identity: self, strength, changes: None }),
-            Verdict::Tolerated(changes) => changes,
-            Verdict::Changed { changes, reverted } => {
+            IdentityVerdict::Same(strength) => {
+                return Ok(CheckedIdentity { identity: self, strength, changes: None });
+            }
+            IdentityVerdict::Tolerated(changes) => changes,
+            IdentityVerdict::Changed { changes, reverted } => {
                 return Err(IdentityError::Machine { name: self.name, changes, reverted });
             }
-            Verdict::Weak(changes) => return Err(IdentityError::Weak { name: self.name, changes }),
+            IdentityVerdict::Weak(changes) => return Err(IdentityError::Weak { name: self.name, changes }),
         };
         tracing::warn!(code = "LK6210", %changes, "this machine has changed since it was enrolled");
-        Ok(Checked { identity: self, strength: Strength::Strong, changes: Some(changes) })
+        Ok(CheckedIdentity { identity: self, strength: Strength::Strong, changes: Some(changes) })
     }
 }
 

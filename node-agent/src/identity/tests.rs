@@ -38,7 +38,7 @@ fn it_reads_back_and_is_made_once() {
     assert_eq!(Identity::load(&mut disk).unwrap(), identity);
     assert_eq!(identity.create(&mut disk).unwrap_err().code(), "LK6205");
     assert_eq!(
-        identity.check(&name("n1"), &signals(), &Source::ALL.into()).unwrap().strength,
+        identity.check(&name("n1"), &signals(), &MachineFact::ALL.into()).unwrap().strength,
         Strength::Strong
     );
 }
@@ -56,14 +56,14 @@ fn the_stored_bytes_never_change() {
 
 #[test]
 fn another_name_is_refused() {
-    let error = identity(&signals()).check(&name("n2"), &signals(), &Source::ALL.into()).unwrap_err();
+    let error = identity(&signals()).check(&name("n2"), &signals(), &MachineFact::ALL.into()).unwrap_err();
     assert_eq!(error.code(), "LK6206");
 }
 
 #[test]
 fn a_copied_disk_in_another_machine_is_refused() {
     let other = Signals { smbios: Some("s-2".into()), ..signals() };
-    let error = identity(&signals()).check(&name("n1"), &other, &Source::ALL.into()).unwrap_err();
+    let error = identity(&signals()).check(&name("n1"), &other, &MachineFact::ALL.into()).unwrap_err();
     assert_eq!(error.code(), "LK6207");
     assert!(error.to_string().contains("SMBIOS UUID differs"), "{error}");
     assert!(!error.to_string().contains("s-2"), "values are nobody's business: {error}");
@@ -72,15 +72,16 @@ fn a_copied_disk_in_another_machine_is_refused() {
 #[test]
 fn a_strong_identity_survives_a_new_network_card_and_a_weak_one_does_not() {
     let card = |signals: Signals| Signals { macs: ["02:00:00:00:00:02".to_owned()].into(), ..signals };
-    let checked = identity(&signals()).check(&name("n1"), &card(signals()), &Source::ALL.into()).unwrap();
+    let checked =
+        identity(&signals()).check(&name("n1"), &card(signals()), &MachineFact::ALL.into()).unwrap();
     assert!(checked.changes.is_some());
     let weak = Signals { smbios: None, ..signals() };
     assert_eq!(
-        identity(&weak).check(&name("n1"), &weak, &Source::ALL.into()).unwrap().strength,
+        identity(&weak).check(&name("n1"), &weak, &MachineFact::ALL.into()).unwrap().strength,
         Strength::Weak
     );
     assert_eq!(
-        identity(&weak).check(&name("n1"), &card(weak.clone()), &Source::ALL.into()).unwrap_err().code(),
+        identity(&weak).check(&name("n1"), &card(weak.clone()), &MachineFact::ALL.into()).unwrap_err().code(),
         "LK6212"
     );
 }
@@ -94,7 +95,7 @@ fn a_default_that_many_machines_share_vouches_for_none_of_them() {
         identity(&machine).create(&mut disk).unwrap();
         let enrolled = Identity::load(&mut disk).unwrap();
         assert_eq!(enrolled.fingerprint.strength(), Strength::Weak, "{machine:?}");
-        let start = |now: &Signals| enrolled.clone().check(&name("n1"), now, &Source::ALL.into());
+        let start = |now: &Signals| enrolled.clone().check(&name("n1"), now, &MachineFact::ALL.into());
         assert_eq!(start(&machine).unwrap().strength, Strength::Weak);
         let copy = Signals { macs: ["02:00:00:00:00:02".to_owned()].into(), ..machine.clone() };
         assert_eq!(start(&copy).unwrap_err().code(), "LK6212");
@@ -108,12 +109,12 @@ fn a_default_that_many_machines_share_vouches_for_none_of_them() {
 #[test]
 fn a_signal_that_cannot_be_read_any_more_proves_nothing() {
     let unread = Signals { smbios: None, ..signals() };
-    let error = identity(&signals()).check(&name("n1"), &unread, &Source::ALL.into()).unwrap_err();
+    let error = identity(&signals()).check(&name("n1"), &unread, &MachineFact::ALL.into()).unwrap_err();
     assert_eq!(error.code(), "LK6212", "a copied disk on a machine without SMBIOS would look the same");
     assert!(error.is_suspicion());
     let only_id = Signals { machine_id: None, ..unread.clone() };
     assert_eq!(
-        identity(&unread).check(&name("n1"), &only_id, &Source::ALL.into()).unwrap_err().code(),
+        identity(&unread).check(&name("n1"), &only_id, &MachineFact::ALL.into()).unwrap_err().code(),
         "LK6212"
     );
 }

@@ -3,12 +3,12 @@
 //! Knows what each difference may mean. Does not know what follows: that is the quarantine's business.
 
 use super::fingerprint::{Changes, Fingerprint, Signal, Strength};
-use crate::platform::Source;
+use crate::platform::MachineFact;
 use std::collections::BTreeSet;
 
 /// What a comparison says.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum IdentityVerdict {
     /// Nothing differs; how much that proves.
     Same(Strength),
     /// Something differs, but a signal that no copy of the disk carries is equal: the same machine with, say, a new
@@ -29,22 +29,22 @@ pub enum Verdict {
 /// Compares what was sealed with what is, over the chosen sources.
 ///
 /// A signal that was sealed and cannot be read now proves nothing: the strength is that of what was found *equal*.
-pub fn compare(sealed: &Fingerprint, now: &Fingerprint, chosen: &BTreeSet<Source>) -> Verdict {
+pub fn compare(sealed: &Fingerprint, now: &Fingerprint, chosen: &BTreeSet<MachineFact>) -> IdentityVerdict {
     let changes = sealed.changes(now, chosen);
     if changes.differ.iter().any(|signal| signal.outside_the_disk()) {
         let reverted =
             changes.differ == [Signal::VmGeneration] && changes.gone.is_empty() && !changes.cards();
-        return Verdict::Changed { changes, reverted };
+        return IdentityVerdict::Changed { changes, reverted };
     }
     let equal = |signal: &Signal| sealed.vouches(*signal) && sealed.read(*signal) == now.read(*signal);
     let outside = [Signal::Smbios, Signal::Cloud, Signal::VmGeneration];
     let strong = outside.iter().any(|signal| chosen.contains(&signal.source()) && equal(signal));
     match (strong, changes.is_none()) {
-        (true, true) => Verdict::Same(Strength::Strong),
-        (true, false) if !changes.differ.is_empty() => Verdict::Changed { changes, reverted: false },
-        (true, false) => Verdict::Tolerated(changes),
-        (false, true) => Verdict::Same(Strength::Weak),
-        (false, false) => Verdict::Weak(changes),
+        (true, true) => IdentityVerdict::Same(Strength::Strong),
+        (true, false) if !changes.differ.is_empty() => IdentityVerdict::Changed { changes, reverted: false },
+        (true, false) => IdentityVerdict::Tolerated(changes),
+        (false, true) => IdentityVerdict::Same(Strength::Weak),
+        (false, false) => IdentityVerdict::Weak(changes),
     }
 }
 

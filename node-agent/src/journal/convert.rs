@@ -2,7 +2,7 @@
 
 use super::{
     frame::PAYLOAD_MAX,
-    record::{Ending, Key, Record},
+    record::{AttemptKey, Ending, Record},
     v1::{EndingV1, KeyV1, RecordV1, TargetV1, UnitV1, VerdictV1},
 };
 use crate::host::{Done, Failure, Unit};
@@ -110,8 +110,8 @@ impl TryFrom<RecordV1> for Record {
     }
 }
 
-impl From<&Key> for KeyV1 {
-    fn from(key: &Key) -> Self {
+impl From<&AttemptKey> for KeyV1 {
+    fn from(key: &AttemptKey) -> Self {
         Self {
             generation: key.token.generation.0,
             index: key.token.index.0,
@@ -122,7 +122,7 @@ impl From<&Key> for KeyV1 {
     }
 }
 
-impl From<KeyV1> for Key {
+impl From<KeyV1> for AttemptKey {
     fn from(key: KeyV1) -> Self {
         Self {
             token: Token { generation: Generation(key.generation), index: LogIndex(key.index) },

@@ -1,9 +1,9 @@
 //! Why the journal cannot be opened or written. Each has a code with a page in `deploy/errors/`.
 
 use super::{
+    attempts::Disorder,
     convert::{TooLong, Unreadable},
     frame::Damage,
-    ledger::Disorder,
 };
 use std::io;
 

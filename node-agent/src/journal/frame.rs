@@ -35,7 +35,7 @@ pub struct Frame<'a> {
 
 /// What a file holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reading<'a> {
+pub struct FileContents<'a> {
     /// Whole frames in order.
     pub frames: Vec<Frame<'a>>,
     /// Bytes they take; what lies behind is torn.
@@ -93,8 +93,8 @@ pub fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
 /// Reads every whole frame. An interrupted append leaves a prefix of one frame, perhaps filled up with zeros; exactly
 /// that, at the very end, counts as torn. Everything else that is not a frame is damage, because a record that was
 /// once promised may not silently disappear.
-pub fn read(bytes: &[u8]) -> Result<Reading<'_>, Damage> {
-    let mut reading = Reading { frames: Vec::new(), whole: 0 };
+pub fn read(bytes: &[u8]) -> Result<FileContents<'_>, Damage> {
+    let mut reading = FileContents { frames: Vec::new(), whole: 0 };
     let mut next = None;
     while reading.whole < bytes.len() {
         let at = reading.whole;

@@ -3,20 +3,20 @@
 //! Knows how to write, read, check and shorten the file. Does not know when to write what: that order is in
 //! [`crate::task`].
 
+pub mod attempts;
 pub mod convert;
 pub mod disk;
 pub mod error;
 pub mod frame;
-pub mod ledger;
 pub mod memory;
 pub mod record;
 pub mod v1;
 
+pub use attempts::{AttemptEntry, Attempts, Disorder};
 pub use disk::{Disk, FsDisk};
 pub use error::JournalError;
-pub use ledger::{Disorder, Entry, Ledger};
 pub use memory::MemoryDisk;
-pub use record::{Ending, Key, Record};
+pub use record::{AttemptKey, Ending, Record};
 
 use frame::Damage;
 use std::io;
@@ -35,7 +35,7 @@ pub const LENGTH_MAX: u64 = 16 * 1024 * 1024;
 /// The open journal. It is the file's only writer; the lock on the data directory sees to that.
 pub struct Journal {
     disk: Box<dyn Disk>,
-    ledger: Ledger,
+    attempts: Attempts,
     next: u64,
     length: u64,
     compact_at: u64,
@@ -66,7 +66,7 @@ impl Journal {
             Err(error) => return Err(JournalError::Read(error)),
         };
         let Some(bytes) = bytes else {
-            let mut journal = Self::on(disk, Ledger::default(), 1, 0);
+            let mut journal = Self::on(disk, Attempts::default(), 1, 0);
             journal.rewrite(vec![Record::Origin { made_ms: now_ms }])?;
             return Ok(journal);
         };
@@ -74,7 +74,7 @@ impl Journal {
             Damage::Version { .. } => JournalError::Newer(damage),
             Damage::Bytes { .. } | Damage::Sequence { .. } => JournalError::Damaged(damage),
         })?;
-        let mut ledger = Ledger::default();
+        let mut attempts = Attempts::default();
         let mut next = 1;
         for (n, frame) in reading.frames.iter().enumerate() {
             let sequence = frame.sequence;
@@ -83,14 +83,14 @@ impl Journal {
             if (n == 0) != matches!(record, Record::Origin { .. }) {
                 return Err(JournalError::NoOrigin);
             }
-            ledger.apply(&record).map_err(|source| JournalError::Disorder { sequence, source })?;
+            attempts.apply(&record).map_err(|source| JournalError::Disorder { sequence, source })?;
             next = sequence.saturating_add(1);
         }
         if reading.frames.is_empty() {
             return Err(JournalError::NoOrigin);
         }
         let (whole, torn) = bytes.split_at(reading.whole);
-        let mut journal = Self::on(disk, ledger, next, length(whole));
+        let mut journal = Self::on(disk, attempts, next, length(whole));
         if !torn.is_empty() {
             journal.cut(whole, length(torn))?;
         }
@@ -98,8 +98,8 @@ impl Journal {
     }
 
     /// Everything remembered.
-    pub const fn ledger(&self) -> &Ledger {
-        &self.ledger
+    pub const fn attempts(&self) -> &Attempts {
+        &self.attempts
     }
 
     /// Writes one record and makes it durable. When this returns `Ok`, the record survives a crash; after a failed
@@ -110,7 +110,7 @@ impl Journal {
         }
         let sequence = self.next;
         let disorder = |source| JournalError::Disorder { sequence, source };
-        self.ledger.judge(record).map_err(disorder)?;
+        self.attempts.check_order(record).map_err(disorder)?;
         let bytes = frame::encode(sequence, &convert::to_bytes(record)?);
         let length = self.length.saturating_add(length(&bytes));
         if length > LENGTH_MAX {
@@ -122,32 +122,32 @@ impl Journal {
             return Err(JournalError::Write(error));
         }
         (self.next, self.length) = (sequence.saturating_add(1), length);
-        self.ledger.apply(record).map_err(disorder)?;
+        self.attempts.apply(record).map_err(disorder)?;
         if self.length >= self.compact_at { self.compact() } else { Ok(()) }
     }
 
     /// Rewrites the file with what still matters.
     pub fn compact(&mut self) -> Result<(), JournalError> {
         let mut records = vec![Record::Origin { made_ms: 0 }];
-        records.extend(self.ledger.essence());
+        records.extend(self.attempts.essence());
         self.rewrite(records)
     }
 
-    fn on(disk: Box<dyn Disk>, ledger: Ledger, next: u64, length: u64) -> Self {
-        Self { disk, ledger, next, length, compact_at: COMPACT_AT, closed: false }
+    fn on(disk: Box<dyn Disk>, attempts: Attempts, next: u64, length: u64) -> Self {
+        Self { disk, attempts, next, length, compact_at: COMPACT_AT, closed: false }
     }
 
     fn rewrite(&mut self, records: Vec<Record>) -> Result<(), JournalError> {
-        let mut ledger = Ledger::default();
+        let mut attempts = Attempts::default();
         let mut bytes = Vec::new();
         let mut next = self.next;
         for record in &records {
-            ledger.apply(record).map_err(|source| JournalError::Disorder { sequence: next, source })?;
+            attempts.apply(record).map_err(|source| JournalError::Disorder { sequence: next, source })?;
             bytes.extend(frame::encode(next, &convert::to_bytes(record)?));
             next = next.saturating_add(1);
         }
         self.replace(&bytes)?;
-        (self.ledger, self.next) = (ledger, next);
+        (self.attempts, self.next) = (attempts, next);
         // When much of it still matters, wait until the file has doubled instead of rewriting at every record.
         self.compact_at = COMPACT_AT.max(self.length.saturating_mul(2));
         Ok(())
@@ -159,7 +159,7 @@ impl Journal {
         let bytes = [whole, &frame::encode(self.next, &convert::to_bytes(&record)?)].concat();
         self.replace(&bytes)?;
         self.next = self.next.saturating_add(1);
-        self.ledger.apply(&record).map_err(|source| JournalError::Disorder { sequence: self.next, source })
+        self.attempts.apply(&record).map_err(|source| JournalError::Disorder { sequence: self.next, source })
     }
 
     fn replace(&mut self, bytes: &[u8]) -> Result<(), JournalError> {

@@ -15,7 +15,7 @@ pub const TEXT_MAX: usize = lockkeeper_core::rollout::limits::TEXT_MAX;
 
 /// One try of this agent at one step. The token is part of the key: the same try under another token is another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Key {
+pub struct AttemptKey {
     /// Fencing token. First, so that attempts sort in the order in which their rights were given.
     pub token: Token,
     /// Which rollout.
@@ -26,7 +26,7 @@ pub struct Key {
     pub attempt: Attempt,
 }
 
-impl Key {
+impl AttemptKey {
     /// The attempt's name in commands.
     pub fn reference(&self, me: &MemberName) -> AttemptRef {
         AttemptRef {
@@ -39,13 +39,13 @@ impl Key {
     }
 }
 
-impl From<&AttemptRef> for Key {
+impl From<&AttemptRef> for AttemptKey {
     fn from(attempt: &AttemptRef) -> Self {
         Self { token: attempt.token, rollout: attempt.rollout, step: attempt.step, attempt: attempt.attempt }
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for AttemptKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rollout {} step {} attempt {} token {}", self.rollout, self.step, self.attempt, self.token)
     }
@@ -62,7 +62,7 @@ pub enum Record {
     /// An attempt was taken up; nothing was done yet.
     Begin {
         /// Which.
-        key: Key,
+        key: AttemptKey,
         /// On what; the token is remembered for it.
         target: Target,
         /// What kind of action.
@@ -73,38 +73,38 @@ pub enum Record {
     /// The value that will be changed, as it was before the first change.
     Captured {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
         /// The value.
         text: String,
     },
     /// The effect may begin from here on.
     Start {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
     },
     /// The effect runs in a unit of its own.
     UnitStarted {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
         /// The unit.
         unit: Unit,
     },
     /// The effect did nothing, because others were at work: the attempt goes on and counts as not started.
     InVain {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
     },
     /// The attempt is over.
     End {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
         /// How it ended.
         ending: Ending,
     },
     /// The group has answered the report of the end.
     Reported {
         /// Which attempt.
-        key: Key,
+        key: AttemptKey,
     },
     /// A token remembered from attempts whose records were dropped.
     HighestToken {

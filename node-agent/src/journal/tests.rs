@@ -5,8 +5,8 @@ use lockkeeper_core::{
     plan::{ActionKind, Target},
 };
 
-fn key(index: u64, step: u32, attempt: u32) -> Key {
-    Key {
+fn key(index: u64, step: u32, attempt: u32) -> AttemptKey {
+    AttemptKey {
         token: Token { generation: Generation(1), index: LogIndex(index) },
         rollout: RolloutId(5),
         step: StepId(step),
@@ -18,11 +18,11 @@ fn target(name: &str) -> Target {
     Target::Member(MemberName::new(name).unwrap())
 }
 
-fn begin(key: Key, on: &str) -> Record {
+fn begin(key: AttemptKey, on: &str) -> Record {
     Record::Begin { key, target: target(on), kind: ActionKind::StopService, action: Digest("d".into()) }
 }
 
-fn done(key: Key) -> Record {
+fn done(key: AttemptKey) -> Record {
     Record::End { key, ending: Ending::Done(Done { evidence: "stopped".into(), ..Done::default() }) }
 }
 
@@ -58,8 +58,8 @@ fn written() -> MemoryDisk {
 fn what_was_written_is_there_after_a_crash() {
     let disk = written();
     disk.crash(0);
-    let before = open(&written()).unwrap().ledger().clone();
-    assert_eq!(open(&disk).unwrap().ledger(), &before);
+    let before = open(&written()).unwrap().attempts().clone();
+    assert_eq!(open(&disk).unwrap().attempts(), &before);
     assert_eq!(before.open().count(), 1);
     assert_eq!(before.fence().highest(&target("n1")), Some(key(12, 2, 1).token));
 }
@@ -72,14 +72,14 @@ fn a_cut_at_every_byte_keeps_the_whole_records_and_says_so_once() {
         let whole = frame::read(&bytes[..cut]).unwrap();
         let disk = MemoryDisk::holding(bytes[..cut].to_vec());
         let journal = open(&disk).unwrap();
-        let mut expected = Ledger::default();
+        let mut expected = Attempts::default();
         for record in records().iter().take(whole.frames.len() - 1) {
             expected.apply(record).unwrap();
         }
         let torn = u64::from(whole.whole != cut);
-        assert_eq!(journal.ledger().torn(), torn, "cut at {cut}");
-        assert!(journal.ledger().attempts().eq(expected.attempts()), "cut at {cut}");
-        assert_eq!(open(&disk).unwrap().ledger().torn(), torn, "opening again cuts nothing more");
+        assert_eq!(journal.attempts().torn(), torn, "cut at {cut}");
+        assert!(journal.attempts().attempts().eq(expected.attempts()), "cut at {cut}");
+        assert_eq!(open(&disk).unwrap().attempts().torn(), torn, "opening again cuts nothing more");
     }
 }
 
@@ -88,7 +88,7 @@ fn a_cut_journal_goes_on() {
     let bytes = written().durable().unwrap();
     let disk = MemoryDisk::holding(bytes[..bytes.len() - 5].to_vec());
     open(&disk).unwrap().append(&done(key(12, 2, 1))).unwrap();
-    assert_eq!(open(&disk).unwrap().ledger().open().count(), 1);
+    assert_eq!(open(&disk).unwrap().attempts().open().count(), 1);
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn damage_is_refused_and_changes_nothing() {
 #[test]
 fn a_file_without_its_origin_is_refused() {
     assert_eq!(open(&MemoryDisk::holding(Vec::new())).unwrap_err().code(), "LK6005");
-    let stranger = frame::encode(1, &convert::to_bytes(&begin(key(10, 1, 1), "n1")).unwrap());
-    assert_eq!(open(&MemoryDisk::holding(stranger)).unwrap_err().code(), "LK6005");
+    let unknown = frame::encode(1, &convert::to_bytes(&begin(key(10, 1, 1), "n1")).unwrap());
+    assert_eq!(open(&MemoryDisk::holding(unknown)).unwrap_err().code(), "LK6005");
 }
 
 #[test]
@@ -123,9 +123,9 @@ fn after_a_failed_sync_the_journal_stays_closed() {
     let mut journal = open(&disk).unwrap();
     disk.fail_sync_after(1);
     journal.append(&begin(key(10, 1, 1), "n1")).unwrap();
-    let before = journal.ledger().clone();
+    let before = journal.attempts().clone();
     assert_eq!(journal.append(&Record::Start { key: key(10, 1, 1) }).unwrap_err().code(), "LK6007");
-    assert_eq!(journal.ledger(), &before, "what may not be durable was not promised");
+    assert_eq!(journal.attempts(), &before, "what may not be durable was not promised");
     disk.fail_sync_after(100);
     assert!(matches!(journal.append(&Record::Start { key: key(10, 1, 1) }), Err(JournalError::Closed)));
 }
@@ -174,17 +174,17 @@ fn a_grant_may_be_closed_again_under_its_token() {
     journal.append(&close(2)).expect("it only shuts further");
     journal.append(&Record::Start { key: key(12, 5, 2) }).expect("and may start");
     // After a recovery the door is shut again, by a later right than the grant's.
-    let shut = |index, step| Record::Begin {
+    let lockout = |index, step| Record::Begin {
         key: key(index, step, 1),
         target: target("main"),
-        kind: ActionKind::ShutDoor,
+        kind: ActionKind::LockOut,
         action: Digest("s".into()),
     };
-    journal.append(&shut(20, 4)).unwrap();
+    journal.append(&lockout(20, 4)).unwrap();
     journal.append(&Record::End { key: key(20, 4, 1), ending: Ending::Dropped }).unwrap();
     journal.append(&close(3)).expect("the holder must still be shut out");
     journal.append(&Record::Start { key: key(12, 5, 3) }).expect("and may be");
-    assert!(journal.append(&shut(19, 6)).is_err(), "which lowers nothing for anybody else");
+    assert!(journal.append(&lockout(19, 6)).is_err(), "which lowers nothing for anybody else");
     journal.compact().unwrap();
     open(&disk).expect("what may be written may be read");
 }
@@ -218,7 +218,7 @@ fn what_ended_in_vain_counts_as_not_started() {
     assert!(journal.append(&drop).is_err(), "the second start may have had its effect");
     journal.append(&Record::InVain { key: a }).unwrap();
     for _ in 0..2 {
-        let entry = journal.ledger().entry(&a).unwrap();
+        let entry = journal.attempts().entry(&a).unwrap();
         assert_eq!((entry.started, &entry.unit, &entry.ending), (false, &None, &None));
         journal.compact().unwrap();
         journal = open(&disk).unwrap();
@@ -255,17 +255,17 @@ fn the_file_stays_bounded_and_keeps_what_matters() {
     }
     assert!(longest < usize::try_from(COMPACT_AT).unwrap() + 1000, "{longest}");
     let journal = open(&disk).unwrap();
-    assert!(journal.ledger().entry(&kept).is_some_and(|entry| !entry.reported), "an open attempt is kept");
-    assert_eq!(journal.ledger().fence().highest(&target("n1")), Some(key(10 + n, 2, 1).token));
+    assert!(journal.attempts().entry(&kept).is_some_and(|entry| !entry.reported), "an open attempt is kept");
+    assert_eq!(journal.attempts().fence().highest(&target("n1")), Some(key(10 + n, 2, 1).token));
 }
 
 #[test]
 fn compaction_says_the_same() {
     let mut journal = open(&written()).unwrap();
-    let before = journal.ledger().clone();
+    let before = journal.attempts().clone();
     journal.compact().unwrap();
-    assert!(journal.ledger().open().eq(before.open()));
-    assert_eq!(journal.ledger().fence(), before.fence());
+    assert!(journal.attempts().open().eq(before.open()));
+    assert_eq!(journal.attempts().fence(), before.fence());
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 /// See [`super::record::Record`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the variant of Record with the same name")]
 pub enum RecordV1 {
     Origin { made_ms: u64 },
     Begin { key: KeyV1, target: TargetV1, kind: String, action: String },
@@ -21,9 +20,8 @@ pub enum RecordV1 {
     InVain { key: KeyV1 },
 }
 
-/// See [`super::record::Key`].
+/// See [`super::record::AttemptKey`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the field of Key with the same name")]
 pub struct KeyV1 {
     pub generation: u64,
     pub index: u64,
@@ -34,7 +32,6 @@ pub struct KeyV1 {
 
 /// See [`lockkeeper_core::plan::Target`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the variant of Target with the same name")]
 pub enum TargetV1 {
     Member(String),
     Balancer(String, String),
@@ -44,7 +41,6 @@ pub enum TargetV1 {
 
 /// See [`crate::host::Unit`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the field of Unit with the same name")]
 pub struct UnitV1 {
     pub name: String,
     pub pid: u32,
@@ -54,7 +50,6 @@ pub struct UnitV1 {
 
 /// See [`super::record::Ending`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the variant of Ending with the same name")]
 pub enum EndingV1 {
     Done {
         evidence: String,
@@ -72,7 +67,6 @@ pub enum EndingV1 {
 
 /// See [`lockkeeper_core::rollout::command::Verdict`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each is described at the variant of Verdict with the same name")]
 pub enum VerdictV1 {
     Untouched,
     Finished,

@@ -1,19 +1,19 @@
 //! What Windows shows of its machine.
 
-use super::{Signals, Source, meant};
+use super::{MachineFact, Signals, meant};
 use std::collections::BTreeSet;
 use sysinfo::{Networks, Product};
 use windows_registry::LOCAL_MACHINE;
 
 /// Reads the chosen ones. Windows shows a virtual machine's generation to its drivers alone, and clouds have no common place.
-pub(super) fn signals(sources: &BTreeSet<Source>) -> Signals {
+pub(super) fn signals(sources: &BTreeSet<MachineFact>) -> Signals {
     let chosen = |source| sources.contains(&source).then_some(());
     Signals {
-        machine_id: chosen(Source::MachineId).and_then(|()| installation()),
-        smbios: chosen(Source::Smbios).and_then(|()| Product::uuid().ok()).and_then(|id| meant(&id)),
+        machine_id: chosen(MachineFact::MachineId).and_then(|()| installation()),
+        smbios: chosen(MachineFact::Smbios).and_then(|()| Product::uuid().ok()).and_then(|id| meant(&id)),
         cloud: None,
         vm_generation: None,
-        macs: chosen(Source::Macs).map(|()| macs()).unwrap_or_default(),
+        macs: chosen(MachineFact::Macs).map(|()| macs()).unwrap_or_default(),
     }
 }
 

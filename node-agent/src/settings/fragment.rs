@@ -1,7 +1,7 @@
 //! What one source says: anything may be missing. Every value is checked by itself here, and every fault located.
 
 use super::{LogFormat, filter::filter};
-use crate::{isolation::Rules, platform::Source};
+use crate::{isolation::Rules, platform::MachineFact};
 use lockkeeper_core::{
     document::{Document, Item, Section},
     fault::{Fault, FaultCode, Report},
@@ -44,7 +44,7 @@ pub struct Fragment {
     /// See [`super::Machine::root`].
     pub machine_root: Option<PathBuf>,
     /// See [`super::Machine::sources`].
-    pub machine_sources: Option<Vec<Source>>,
+    pub machine_sources: Option<Vec<MachineFact>>,
     /// See [`super::Settings::isolation`].
     pub isolation: Option<Rules>,
     /// See [`super::Settings::console`].
@@ -165,13 +165,13 @@ fn actions(item: &Item<'_>) -> Option<Vec<ActionKind>> {
     Some(list.iter().filter_map(|item| item.renamed_word(&words)).collect())
 }
 
-fn sources(item: &Item<'_>) -> Option<Vec<Source>> {
-    let words = Source::ALL.map(|source| (source.as_str(), source));
-    let list: Vec<Source> = item.list()?.iter().filter_map(|item| item.word(&words)).collect();
+fn sources(item: &Item<'_>) -> Option<Vec<MachineFact>> {
+    let words = MachineFact::ALL.map(|source| (source.as_str(), source));
+    let list: Vec<MachineFact> = item.list()?.iter().filter_map(|item| item.word(&words)).collect();
     if list.is_empty() {
         item.fault(
             Fault::new(FaultCode::OutOfRange, format!("{:?} names no source", item.path()))
-                .allowed(Source::ALL.map(Source::as_str).join(", "))
+                .allowed(MachineFact::ALL.map(MachineFact::as_str).join(", "))
                 .help("without a source a clone of this machine cannot be detected; delete the key to use all sources"),
         );
         return None;

@@ -12,7 +12,7 @@ pub use console::Console;
 pub use fragment::{Fragment, read};
 pub use resolve::{DATA, FILE, SOCKET, settings};
 
-use crate::{isolation::Rules, platform::Source};
+use crate::{isolation::Rules, platform::MachineFact};
 use lockkeeper_core::{fault::Report, ids::MemberName, plan::ActionKind};
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 
@@ -53,14 +53,14 @@ pub struct Machine {
     /// Where its `/sys`, `/etc` and `/var` begin; another place than `/` inside a container.
     pub root: PathBuf,
     /// What is looked at.
-    pub sources: BTreeSet<Source>,
+    pub sources: BTreeSet<MachineFact>,
     /// Whether the list was written down: then a source that cannot be read refuses the enrolment.
     pub named: bool,
 }
 
 impl Default for Machine {
     fn default() -> Self {
-        Self { root: PathBuf::from("/"), sources: Source::ALL.into(), named: false }
+        Self { root: PathBuf::from("/"), sources: MachineFact::ALL.into(), named: false }
     }
 }
 

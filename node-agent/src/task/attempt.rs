@@ -9,13 +9,13 @@ use super::{
     context::Context,
     heard::{Doubt, Heard},
     limits::{KILL_DEADLINE, LOOK_EVERY, PROVE_EVERY, START_DEADLINE, TRY_EVERY},
-    machine::{self, Event, Known, Stage},
+    machine::{self, AttemptEvent, AttemptFacts, AttemptStage},
     trace,
 };
 use crate::{
     code::AgentCode,
     host::{BUSY, Blocked, Done, Failure, Postcheck, Precheck, Unit, Work},
-    journal::{Disorder, Ending, JournalError, Key, Record},
+    journal::{AttemptKey, Disorder, Ending, JournalError, Record},
     plant::{self, Plant},
 };
 use lockkeeper_core::{
@@ -45,9 +45,9 @@ pub enum TaskError {
 }
 
 /// One attempt being carried out.
-pub struct Attempt {
+pub struct RunningAttempt {
     context: Arc<Context>,
-    key: Key,
+    key: AttemptKey,
     targets: Arc<Targets>,
     trace: String,
     begun: BootTime,
@@ -56,23 +56,23 @@ pub struct Attempt {
     seen: LogIndex,
     assignment: Mutex<Assignment>,
     marks: Mutex<Arc<Marks>>,
-    known: Mutex<Known>,
+    known: Mutex<AttemptFacts>,
     soft_told: AtomicBool,
     heard: Mutex<Heard>,
     doubt: Mutex<Doubt>,
     tellings: AtomicU32,
 }
 
-impl Attempt {
+impl RunningAttempt {
     /// Takes an assignment up where the journal left it. `seen` is the log index of the view it was in.
     pub fn new(context: Arc<Context>, assignment: Assignment, seen: LogIndex) -> Self {
-        let key = Key::from(&assignment.attempt);
+        let key = AttemptKey::from(&assignment.attempt);
         let begun = context.clock.boot();
         let entry = context.entry(&key);
-        let known = Known {
+        let known = AttemptFacts {
             repeatable: machine::is_repeatable(assignment.step.action.kind())
                 || plant::is(Plant::RepeatUpgrade),
-            owes: assignment.step.owes.is_some(),
+            makes_change: assignment.step.makes_change.is_some(),
             captured: entry.as_ref().and_then(|e| e.captured.clone()),
             started: entry.as_ref().is_some_and(|e| e.started),
             in_vain: false,
@@ -102,7 +102,7 @@ impl Attempt {
     /// Runs to the end.
     pub async fn run(&self) -> Result<(), TaskError> {
         let mut stage = machine::first(self.context.entry(&self.key).as_ref());
-        while stage != Stage::Over {
+        while stage != AttemptStage::Over {
             let event = if stage.waits() {
                 // The interruption first: past its deadline nothing may begin, not even by chance.
                 tokio::select! {
@@ -119,41 +119,41 @@ impl Attempt {
         Ok(())
     }
 
-    async fn carry_out(&self, stage: &Stage) -> Result<Event, TaskError> {
+    async fn carry_out(&self, stage: &AttemptStage) -> Result<AttemptEvent, TaskError> {
         let (context, key) = (&self.context, self.key);
         Ok(match stage {
-            Stage::Begin => self.begin()?,
-            Stage::Look => {
+            AttemptStage::Begin => self.begin()?,
+            AttemptStage::Look => {
                 let view = context.group.follow().borrow().clone();
                 self.refresh(context.assignment(&view, &key), &view);
                 let seen = self.look().await;
                 self.count(&seen);
-                Event::Saw(seen)
+                AttemptEvent::Saw(seen)
             }
-            Stage::Tell(blocked) => self.tell(blocked.as_ref()).await,
-            Stage::Rest => {
+            AttemptStage::Tell(blocked) => self.tell(blocked.as_ref()).await,
+            AttemptStage::Rest => {
                 let pause = if self.known().in_vain { TRY_EVERY } else { LOOK_EVERY };
                 self.pause(pause).await
             }
-            Stage::Settle => {
+            AttemptStage::Settle => {
                 self.doubt().await;
                 self.pause(PROVE_EVERY).await
             }
-            Stage::Capture(text) => {
+            AttemptStage::Capture(text) => {
                 context.record(&Record::Captured { key, text: text.clone() })?;
                 self.known().captured = Some(text.clone());
-                Event::Journalled
+                AttemptEvent::Journalled
             }
-            Stage::Owe(captured) => self.owe(captured).await,
-            Stage::Confirm => self.confirm().await,
-            Stage::Start { asked } => self.start(*asked)?,
-            Stage::Act => {
+            AttemptStage::RecordChange(captured) => self.record_change(captured).await,
+            AttemptStage::Confirm => self.confirm().await,
+            AttemptStage::Start { asked } => self.start(*asked)?,
+            AttemptStage::Act => {
                 // What was in the way of an earlier start is over.
                 self.known().unproven = None;
                 let result = self.watching(self.act()).await;
                 self.performed(result)?
             }
-            Stage::Adopt(unit) => {
+            AttemptStage::Adopt(unit) => {
                 if self.known().unit.as_ref() != Some(unit) {
                     context.record(&Record::UnitStarted { key, unit: unit.clone() })?;
                 }
@@ -161,78 +161,78 @@ impl Attempt {
                 let result = self.watching(context.host.adopt(&self.work(), unit)).await;
                 self.performed(result)?
             }
-            Stage::Prove => match context.host.postcheck(&self.work()).await {
+            AttemptStage::Prove => match context.host.postcheck(&self.work()).await {
                 Postcheck::NotYet(_) if plant::is(Plant::BelieveSilence) => {
-                    Event::Proof(Postcheck::Proven(Done::default()))
+                    AttemptEvent::Proof(Postcheck::Proven(Done::default()))
                 }
                 answer => {
                     if let Postcheck::NotYet(why) = &answer {
                         self.known().unproven = Some(why.clone());
                     }
-                    Event::Proof(answer)
+                    AttemptEvent::Proof(answer)
                 }
             },
-            Stage::Kill(unit) => Event::Killed(self.kill(unit).await),
-            Stage::End(ending) => {
+            AttemptStage::Kill(unit) => AttemptEvent::Killed(self.kill(unit).await),
+            AttemptStage::End(ending) => {
                 context.record(&Record::End { key, ending: ending.clone() })?;
-                Event::Journalled
+                AttemptEvent::Journalled
             }
-            Stage::Report(ending) => self.report("outcome", outcome(ending)).await,
-            Stage::Refuse(failure) => self.report("refused", failed(failure)).await,
-            Stage::Close => {
+            AttemptStage::Report(ending) => self.report("outcome", outcome(ending)).await,
+            AttemptStage::Refuse(failure) => self.report("refused", failed(failure)).await,
+            AttemptStage::Close => {
                 context.record(&Record::Reported { key })?;
-                Event::Journalled
+                AttemptEvent::Journalled
             }
             // The loop ends before.
-            Stage::Over => Event::Acknowledged,
+            AttemptStage::Over => AttemptEvent::Acknowledged,
         })
     }
 
-    fn begin(&self) -> Result<Event, TaskError> {
+    fn begin(&self) -> Result<AttemptEvent, TaskError> {
         let step = self.assignment().step.clone();
         let kind = step.action.kind();
         if !self.context.allowed.contains(&kind) {
             let text = format_args!("this agent's policy does not allow {kind}");
-            return Ok(Event::Refused(AgentCode::ActionNotAllowed.failure(text)));
+            return Ok(AttemptEvent::Refused(AgentCode::ActionNotAllowed.failure(text)));
         }
         // Plain data with text keys always serialises; the digest only tells one action from another.
         let action = Digest::of(&serde_json::to_vec(&step.action).unwrap_or_default());
         self.admitted(&Record::Begin { key: self.key, target: step.target, kind, action })
     }
 
-    fn start(&self, asked: BootTime) -> Result<Event, TaskError> {
+    fn start(&self, asked: BootTime) -> Result<AttemptEvent, TaskError> {
         let late = || self.context.clock.boot().since(asked) > START_DEADLINE;
         if late() {
-            return Ok(Event::Late);
+            return Ok(AttemptEvent::Late);
         }
         if plant::is(Plant::SkipStart) {
             self.known().started = true;
-            return Ok(Event::Journalled);
+            return Ok(AttemptEvent::Journalled);
         }
         let event = self.admitted(&Record::Start { key: self.key })?;
         self.known().started = self.context.entry(&self.key).is_some_and(|entry| entry.started);
         // The sync may have taken long, or the machine was paused in it.
-        Ok(if event == Event::Journalled && late() { Event::Late } else { event })
+        Ok(if event == AttemptEvent::Journalled && late() { AttemptEvent::Late } else { event })
     }
 
     /// Writes a record that needs a right, or says that the right has passed.
-    fn admitted(&self, record: &Record) -> Result<Event, TaskError> {
+    fn admitted(&self, record: &Record) -> Result<AttemptEvent, TaskError> {
         let mut journal = self.context.journal();
-        match journal.ledger().judge(record) {
+        match journal.attempts().check_order(record) {
             Ok(()) => {
                 journal.append(record)?;
-                Ok(Event::Journalled)
+                Ok(AttemptEvent::Journalled)
             }
-            Err(Disorder::Stale(stale)) => Ok(Event::Refused(AgentCode::TokenRefused.failure(stale))),
-            Err(other) => Ok(Event::Refused(AgentCode::TokenRefused.failure(other))),
+            Err(Disorder::Stale(stale)) => Ok(AttemptEvent::Refused(AgentCode::TokenRefused.failure(stale))),
+            Err(other) => Ok(AttemptEvent::Refused(AgentCode::TokenRefused.failure(other))),
         }
     }
 
-    async fn tell(&self, blocked: Option<&Blocked>) -> Event {
+    async fn tell(&self, blocked: Option<&Blocked>) -> AttemptEvent {
         let told = self.known().told.clone();
         let now = self.context.clock.boot();
         if !self.heard.lock().unwrap_or_else(PoisonError::into_inner).is_news(told.as_ref(), blocked, now) {
-            return Event::Told(false);
+            return AttemptEvent::Told(false);
         }
         let report = blocked.map(|b| BlockedReport {
             code: b.code.clone(),
@@ -243,7 +243,7 @@ impl Attempt {
         if told {
             self.known().told = blocked.cloned();
         }
-        Event::Told(told)
+        AttemptEvent::Told(told)
     }
 
     /// Tells the group what a proof answers that has not held for a while: each answer once, and none too soon after another.
@@ -268,29 +268,29 @@ impl Attempt {
         self.context.propose(id, &self.trace, command).await.is_ok()
     }
 
-    async fn owe(&self, captured: &str) -> Event {
+    async fn record_change(&self, captured: &str) -> AttemptEvent {
         let attempt = self.key.reference(&self.context.me);
-        let command = Command::OwedIntent { attempt, captured: captured.to_owned() };
+        let command = Command::RecordChange { attempt, captured: captured.to_owned() };
         match self.context.insist(&self.request("owe"), &self.trace, &command).await {
-            Reply::Applied { .. } => Event::Owed,
+            Reply::Applied { .. } => AttemptEvent::ChangeRecorded,
             Reply::Rejected(rejection) => {
                 tracing::info!(%rejection, "the group rejected the temporary change");
-                Event::NotCurrent
+                AttemptEvent::NotCurrent
             }
         }
     }
 
-    async fn confirm(&self) -> Event {
+    async fn confirm(&self) -> AttemptEvent {
         if plant::is(Plant::SkipConfirm) {
-            return Event::Current { asked: self.context.clock.boot() };
+            return AttemptEvent::Current { asked: self.context.clock.boot() };
         }
         let (asked, view) = self.context.ask().await;
         match self.context.assignment(&view, &self.key) {
             Some(assignment) if assignment.wanted => {
                 self.refresh(Some(assignment), &view);
-                Event::Current { asked }
+                AttemptEvent::Current { asked }
             }
-            Some(_) | None => Event::NotCurrent,
+            Some(_) | None => AttemptEvent::NotCurrent,
         }
     }
 
@@ -321,7 +321,7 @@ impl Attempt {
         }
     }
 
-    async fn report(&self, word: &str, result: OutcomeResult) -> Event {
+    async fn report(&self, word: &str, result: OutcomeResult) -> AttemptEvent {
         match &result {
             OutcomeResult::Done { .. } => tracing::info!("attempt done"),
             OutcomeResult::Failed { code, text, .. } => tracing::error!(%code, %text, "attempt failed"),
@@ -334,16 +334,16 @@ impl Attempt {
                 tracing::info!(%rejection, "the outcome came too late and was ignored")
             }
         }
-        Event::Acknowledged
+        AttemptEvent::Acknowledged
     }
 
-    async fn pause(&self, duration: Millis) -> Event {
+    async fn pause(&self, duration: Millis) -> AttemptEvent {
         self.context.clock.sleep(duration).await;
-        Event::Rested
+        AttemptEvent::Rested
     }
 
     fn request(&self, word: &str) -> RequestId {
-        let Key { token, rollout, step, attempt } = self.key;
+        let AttemptKey { token, rollout, step, attempt } = self.key;
         let (generation, index) = (token.generation, token.index.0);
         RequestId(format!("{}/{word}/{generation}.{index}/{rollout}.{step}.{attempt}", self.context.me))
     }
@@ -380,7 +380,7 @@ impl Attempt {
 
     /// Keeps in mind whether others were in the way. Then the attempt counts as not started, in a later life as well: the group
     /// may take it back, and nothing runs that would have to be ended.
-    fn performed(&self, result: Result<(), Failure>) -> Result<Event, TaskError> {
+    fn performed(&self, result: Result<(), Failure>) -> Result<AttemptEvent, TaskError> {
         let busy = result.as_ref().err().filter(|failure| failure.code == BUSY);
         if busy.is_some() {
             self.context.record(&Record::InVain { key: self.key })?;
@@ -393,7 +393,7 @@ impl Attempt {
             known.unit = None;
         }
         drop(known);
-        Ok(Event::Performed(result))
+        Ok(AttemptEvent::Performed(result))
     }
 
     /// Learns the group's marks up to now, and answers whether this attempt may still start. A mark that is known
@@ -426,7 +426,7 @@ impl Attempt {
         self.assignment.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, AttemptFacts> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     boot::Started,
     clock::Clock,
     host::{Blocked, CAPACITY_FLOOR, Host, REACHED_END, Work},
-    journal::{Entry, Journal, JournalError, Key, Record},
+    journal::{AttemptEntry, AttemptKey, Journal, JournalError, Record},
 };
 use lockkeeper_core::{
     ids::{MemberName, RequestId, StepId},
@@ -60,8 +60,8 @@ impl Context {
     }
 
     /// What the journal holds of an attempt.
-    pub fn entry(&self, key: &Key) -> Option<Entry> {
-        self.journal().ledger().entry(key).cloned()
+    pub fn entry(&self, key: &AttemptKey) -> Option<AttemptEntry> {
+        self.journal().attempts().entry(key).cloned()
     }
 
     /// Commits a command for this agent, once.
@@ -108,12 +108,12 @@ impl Context {
     }
 
     /// The assignment with this key in `view`, if this agent has it.
-    pub fn assignment(&self, view: &View, key: &Key) -> Option<Assignment> {
-        assignments_for(&view.state, &self.me).into_iter().find(|a| Key::from(&a.attempt) == *key)
+    pub fn assignment(&self, view: &View, key: &AttemptKey) -> Option<Assignment> {
+        assignments_for(&view.state, &self.me).into_iter().find(|a| AttemptKey::from(&a.attempt) == *key)
     }
 
     /// What the group believes this attempt to be blocked by, perhaps since an earlier life.
-    pub fn told(&self, key: &Key) -> Option<Blocked> {
+    pub fn told(&self, key: &AttemptKey) -> Option<Blocked> {
         let view = self.group.follow().borrow().clone();
         let rollout = view.state.rollout.as_ref().filter(|rollout| rollout.id == key.rollout)?;
         let record = rollout.record(key.step).filter(|record| record.attempt == key.attempt)?;
@@ -160,7 +160,7 @@ impl Context {
             inputs: inputs(assignment, |step| self.has_ended(assignment, step)),
             captured: assignment.captured.clone(),
             grants: assignment.grants.clone(),
-            owes: assignment.step.owes.clone(),
+            makes_change: assignment.step.makes_change.clone(),
             permitted: assignment.permitted.clone(),
             held: assignment.held.clone(),
             expected: assignment.expected.clone(),
@@ -189,7 +189,7 @@ fn inputs(assignment: &Assignment, has_ended: impl Fn(StepId) -> bool) -> BTreeM
                 let bound = assignment.plan.bound.databases.get(other);
                 let before = bound.map(|bound| bound.schema.clone()).unwrap_or_default();
                 let of_other =
-                    lockkeeper_core::plan::action::SchemaJudge { before, ..upgrade.schema.clone() }
+                    lockkeeper_core::plan::action::SchemaProbe { before, ..upgrade.schema.clone() }
                         .at_backup(other, &assignment.inputs);
                 inputs.insert(StepValue::SchemaQuery.of(other), of_other.query);
                 inputs.insert(StepValue::SchemaBefore.of(other), of_other.before);

@@ -7,7 +7,7 @@
 use crate::{
     code::AgentCode,
     host::{BUSY, Blocked, Done, Failure, Postcheck, Precheck, Unit},
-    journal::{Ending, Entry, frame::PAYLOAD_MAX, record::TEXT_MAX},
+    journal::{AttemptEntry, Ending, frame::PAYLOAD_MAX, record::TEXT_MAX},
 };
 use lockkeeper_core::{
     plan::ActionKind,
@@ -18,11 +18,11 @@ use lockkeeper_core::{
 /// What is known about the attempt beside what is being done. Grows from the journal's entry; the driver keeps it in
 /// step with what it writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct AttemptFacts {
     /// Whether a second start after an unknown first one does no harm.
     pub repeatable: bool,
     /// Whether the step changes something that must be given back.
-    pub owes: bool,
+    pub makes_change: bool,
     /// The value before the first change.
     pub captured: Option<String>,
     /// The start was journalled, and did not end in vain.
@@ -41,7 +41,7 @@ pub struct Known {
 
 /// What is being done now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stage {
+pub enum AttemptStage {
     /// Check token and local policy, journal the beginning.
     Begin,
     /// Ask the host for a pre-check.
@@ -53,7 +53,7 @@ pub enum Stage {
     /// Journal the value before the change.
     Capture(String),
     /// Commit that this value will be owed.
-    Owe(String),
+    RecordChange(String),
     /// Ask the group, linearizably, whether the attempt is still wanted.
     Confirm,
     /// Journal the start, if that is still soon enough after the question.
@@ -85,7 +85,7 @@ pub enum Stage {
 
 /// What came of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
+pub enum AttemptEvent {
     /// The record is durable.
     Journalled,
     /// Fence or local policy forbid it.
@@ -97,7 +97,7 @@ pub enum Event {
     /// The wait is over.
     Rested,
     /// The intent is committed.
-    Owed,
+    ChangeRecorded,
     /// The attempt is wanted as of this moment.
     Current {
         /// When the question was asked.
@@ -138,72 +138,83 @@ pub const fn is_repeatable(kind: ActionKind) -> bool {
 }
 
 /// Where an attempt begins, by what the journal holds of it.
-pub fn first(entry: Option<&Entry>) -> Stage {
+pub fn first(entry: Option<&AttemptEntry>) -> AttemptStage {
     match entry {
-        None => Stage::Begin,
-        Some(Entry { reported: true, .. }) => Stage::Over,
-        Some(Entry { ending: Some(ending), .. }) => Stage::Report(ending.clone()),
-        Some(Entry { ending: None, .. }) => Stage::Look,
+        None => AttemptStage::Begin,
+        Some(AttemptEntry { reported: true, .. }) => AttemptStage::Over,
+        Some(AttemptEntry { ending: Some(ending), .. }) => AttemptStage::Report(ending.clone()),
+        Some(AttemptEntry { ending: None, .. }) => AttemptStage::Look,
     }
 }
 
-impl Stage {
+impl AttemptStage {
     /// Whether deadline and withdrawal can interrupt it. The others only write, or must be carried through.
     pub const fn waits(&self) -> bool {
         match self {
-            Stage::Look
-            | Stage::Tell(_)
-            | Stage::Rest
-            | Stage::Owe(_)
-            | Stage::Confirm
-            | Stage::Act
-            | Stage::Adopt(_)
-            | Stage::Prove
-            | Stage::Settle => true,
-            Stage::Begin
-            | Stage::Capture(_)
-            | Stage::Start { .. }
-            | Stage::Kill(_)
-            | Stage::End(_)
-            | Stage::Report(_)
-            | Stage::Close
-            | Stage::Refuse(_)
-            | Stage::Over => false,
+            AttemptStage::Look
+            | AttemptStage::Tell(_)
+            | AttemptStage::Rest
+            | AttemptStage::RecordChange(_)
+            | AttemptStage::Confirm
+            | AttemptStage::Act
+            | AttemptStage::Adopt(_)
+            | AttemptStage::Prove
+            | AttemptStage::Settle => true,
+            AttemptStage::Begin
+            | AttemptStage::Capture(_)
+            | AttemptStage::Start { .. }
+            | AttemptStage::Kill(_)
+            | AttemptStage::End(_)
+            | AttemptStage::Report(_)
+            | AttemptStage::Close
+            | AttemptStage::Refuse(_)
+            | AttemptStage::Over => false,
         }
     }
 
     /// The stage that follows `event`.
-    pub fn next(self, event: Event, known: &Known) -> Result<Stage, Impossible> {
+    pub fn next(self, event: AttemptEvent, known: &AttemptFacts) -> Result<AttemptStage, Impossible> {
         let impossible = Impossible { stage: self.word(), event: event.word() };
         match (self, event) {
-            (stage, Event::Expired) if stage.waits() => Ok(expired(&stage, known)),
-            (stage, Event::Unwanted) if stage.waits() => Ok(unwanted(stage, known)),
-            (Stage::Begin, Event::Journalled) => Ok(Stage::Look),
-            (Stage::Begin, Event::Refused(failure)) => Ok(Stage::Refuse(failure)),
-            (Stage::Look, Event::Saw(seen)) => Ok(looked(seen, known)),
-            (Stage::Tell(None), Event::Told(true)) => Ok(Stage::Look),
-            (Stage::Tell(_), Event::Told(_)) => Ok(Stage::Rest),
-            (Stage::Rest, Event::Rested) => Ok(Stage::Look),
-            (Stage::Capture(text), Event::Journalled) => Ok(owe(text, known)),
-            (Stage::Owe(_), Event::Owed) => Ok(Stage::Confirm),
-            (Stage::Confirm, Event::Current { asked }) => Ok(Stage::Start { asked }),
-            (Stage::Owe(_) | Stage::Confirm, Event::NotCurrent) => Ok(not_current(known)),
-            (Stage::Start { .. }, Event::Late) => Ok(Stage::Confirm),
-            (Stage::Start { .. }, Event::Journalled) => Ok(Stage::Act),
-            (Stage::Start { .. }, Event::Refused(failure)) => Ok(fail(failure)),
-            (Stage::Act | Stage::Adopt(_), Event::Performed(Ok(()))) => Ok(Stage::Prove),
-            (Stage::Act | Stage::Adopt(_), Event::Performed(Err(failure))) if failure.code == BUSY => {
-                Ok(Stage::Tell(Some(busy(failure))))
+            (stage, AttemptEvent::Expired) if stage.waits() => Ok(expired(&stage, known)),
+            (stage, AttemptEvent::Unwanted) if stage.waits() => Ok(unwanted(stage, known)),
+            (AttemptStage::Begin, AttemptEvent::Journalled) => Ok(AttemptStage::Look),
+            (AttemptStage::Begin, AttemptEvent::Refused(failure)) => Ok(AttemptStage::Refuse(failure)),
+            (AttemptStage::Look, AttemptEvent::Saw(seen)) => Ok(looked(seen, known)),
+            (AttemptStage::Tell(None), AttemptEvent::Told(true)) => Ok(AttemptStage::Look),
+            (AttemptStage::Tell(_), AttemptEvent::Told(_)) => Ok(AttemptStage::Rest),
+            (AttemptStage::Rest, AttemptEvent::Rested) => Ok(AttemptStage::Look),
+            (AttemptStage::Capture(text), AttemptEvent::Journalled) => Ok(record_change(text, known)),
+            (AttemptStage::RecordChange(_), AttemptEvent::ChangeRecorded) => Ok(AttemptStage::Confirm),
+            (AttemptStage::Confirm, AttemptEvent::Current { asked }) => Ok(AttemptStage::Start { asked }),
+            (AttemptStage::RecordChange(_) | AttemptStage::Confirm, AttemptEvent::NotCurrent) => {
+                Ok(not_current(known))
             }
-            (Stage::Act | Stage::Adopt(_), Event::Performed(Err(failure))) => Ok(fail(failure)),
-            (Stage::Prove, Event::Proof(Postcheck::Proven(done))) => Ok(Stage::End(bounded(done))),
-            (Stage::Prove, Event::Proof(Postcheck::NotYet(_))) => Ok(Stage::Settle),
-            (Stage::Prove, Event::Proof(Postcheck::Refuted(failure))) => Ok(fail(failure)),
-            (Stage::Settle, Event::Rested) => Ok(Stage::Prove),
-            (Stage::Kill(unit), Event::Killed(result)) => Ok(killed(&unit, result, known)),
-            (Stage::End(ending), Event::Journalled) => Ok(Stage::Report(ending)),
-            (Stage::Report(_), Event::Acknowledged) => Ok(Stage::Close),
-            (Stage::Close, Event::Journalled) | (Stage::Refuse(_), Event::Acknowledged) => Ok(Stage::Over),
+            (AttemptStage::Start { .. }, AttemptEvent::Late) => Ok(AttemptStage::Confirm),
+            (AttemptStage::Start { .. }, AttemptEvent::Journalled) => Ok(AttemptStage::Act),
+            (AttemptStage::Start { .. }, AttemptEvent::Refused(failure)) => Ok(fail(failure)),
+            (AttemptStage::Act | AttemptStage::Adopt(_), AttemptEvent::Performed(Ok(()))) => {
+                Ok(AttemptStage::Prove)
+            }
+            (AttemptStage::Act | AttemptStage::Adopt(_), AttemptEvent::Performed(Err(failure)))
+                if failure.code == BUSY =>
+            {
+                Ok(AttemptStage::Tell(Some(busy(failure))))
+            }
+            (AttemptStage::Act | AttemptStage::Adopt(_), AttemptEvent::Performed(Err(failure))) => {
+                Ok(fail(failure))
+            }
+            (AttemptStage::Prove, AttemptEvent::Proof(Postcheck::Proven(done))) => {
+                Ok(AttemptStage::End(bounded(done)))
+            }
+            (AttemptStage::Prove, AttemptEvent::Proof(Postcheck::NotYet(_))) => Ok(AttemptStage::Settle),
+            (AttemptStage::Prove, AttemptEvent::Proof(Postcheck::Refuted(failure))) => Ok(fail(failure)),
+            (AttemptStage::Settle, AttemptEvent::Rested) => Ok(AttemptStage::Prove),
+            (AttemptStage::Kill(unit), AttemptEvent::Killed(result)) => Ok(killed(&unit, result, known)),
+            (AttemptStage::End(ending), AttemptEvent::Journalled) => Ok(AttemptStage::Report(ending)),
+            (AttemptStage::Report(_), AttemptEvent::Acknowledged) => Ok(AttemptStage::Close),
+            (AttemptStage::Close, AttemptEvent::Journalled)
+            | (AttemptStage::Refuse(_), AttemptEvent::Acknowledged) => Ok(AttemptStage::Over),
             (_, _) => Err(impossible),
         }
     }
@@ -211,93 +222,93 @@ impl Stage {
     /// The stage's word, for logs and tables.
     pub const fn word(&self) -> &'static str {
         match self {
-            Stage::Begin => "begin",
-            Stage::Look => "look",
-            Stage::Tell(Some(_)) => "tell-blocked",
-            Stage::Tell(None) => "tell-free",
-            Stage::Rest => "rest",
-            Stage::Capture(_) => "capture",
-            Stage::Owe(_) => "owe",
-            Stage::Confirm => "confirm",
-            Stage::Start { .. } => "start",
-            Stage::Act => "act",
-            Stage::Adopt(_) => "adopt",
-            Stage::Prove => "prove",
-            Stage::Settle => "settle",
-            Stage::Kill(_) => "kill",
-            Stage::End(_) => "end",
-            Stage::Report(_) => "report",
-            Stage::Close => "close",
-            Stage::Refuse(_) => "refuse",
-            Stage::Over => "over",
+            AttemptStage::Begin => "begin",
+            AttemptStage::Look => "look",
+            AttemptStage::Tell(Some(_)) => "tell-blocked",
+            AttemptStage::Tell(None) => "tell-free",
+            AttemptStage::Rest => "rest",
+            AttemptStage::Capture(_) => "capture",
+            AttemptStage::RecordChange(_) => "owe",
+            AttemptStage::Confirm => "confirm",
+            AttemptStage::Start { .. } => "start",
+            AttemptStage::Act => "act",
+            AttemptStage::Adopt(_) => "adopt",
+            AttemptStage::Prove => "prove",
+            AttemptStage::Settle => "settle",
+            AttemptStage::Kill(_) => "kill",
+            AttemptStage::End(_) => "end",
+            AttemptStage::Report(_) => "report",
+            AttemptStage::Close => "close",
+            AttemptStage::Refuse(_) => "refuse",
+            AttemptStage::Over => "over",
         }
     }
 }
 
-impl Event {
+impl AttemptEvent {
     /// The event's word, for logs and tables.
     pub const fn word(&self) -> &'static str {
         match self {
-            Event::Journalled => "journalled",
-            Event::Refused(_) => "refused",
-            Event::Saw(Precheck::AlreadyDone(_)) => "saw-done",
-            Event::Saw(Precheck::Running(_)) => "saw-running",
-            Event::Saw(Precheck::Ready { captured }) if captured.is_empty() => "saw-plain",
-            Event::Saw(Precheck::Ready { .. }) => "saw-ready",
-            Event::Saw(Precheck::Mismatch { .. }) => "saw-mismatch",
-            Event::Saw(Precheck::Unknown(_)) => "saw-unknown",
-            Event::Saw(Precheck::Blocked(_)) => "saw-blocked",
-            Event::Saw(Precheck::Refused(_)) => "saw-refused",
-            Event::Told(true) => "told",
-            Event::Told(false) => "not-told",
-            Event::Rested => "rested",
-            Event::Owed => "owed",
-            Event::Current { .. } => "current",
-            Event::NotCurrent => "not-current",
-            Event::Late => "late",
-            Event::Performed(Ok(())) => "performed",
-            Event::Performed(Err(_)) => "failed",
-            Event::Proof(Postcheck::Proven(_)) => "proven",
-            Event::Proof(Postcheck::NotYet(_)) => "not-yet",
-            Event::Proof(Postcheck::Refuted(_)) => "refuted",
-            Event::Killed(Ok(())) => "killed",
-            Event::Killed(Err(_)) => "not-killed",
-            Event::Acknowledged => "acknowledged",
-            Event::Expired => "expired",
-            Event::Unwanted => "unwanted",
+            AttemptEvent::Journalled => "journalled",
+            AttemptEvent::Refused(_) => "refused",
+            AttemptEvent::Saw(Precheck::AlreadyDone(_)) => "saw-done",
+            AttemptEvent::Saw(Precheck::Running(_)) => "saw-running",
+            AttemptEvent::Saw(Precheck::Ready { captured }) if captured.is_empty() => "saw-plain",
+            AttemptEvent::Saw(Precheck::Ready { .. }) => "saw-ready",
+            AttemptEvent::Saw(Precheck::Mismatch { .. }) => "saw-mismatch",
+            AttemptEvent::Saw(Precheck::Unknown(_)) => "saw-unknown",
+            AttemptEvent::Saw(Precheck::Blocked(_)) => "saw-blocked",
+            AttemptEvent::Saw(Precheck::Refused(_)) => "saw-refused",
+            AttemptEvent::Told(true) => "told",
+            AttemptEvent::Told(false) => "not-told",
+            AttemptEvent::Rested => "rested",
+            AttemptEvent::ChangeRecorded => "owed",
+            AttemptEvent::Current { .. } => "current",
+            AttemptEvent::NotCurrent => "not-current",
+            AttemptEvent::Late => "late",
+            AttemptEvent::Performed(Ok(())) => "performed",
+            AttemptEvent::Performed(Err(_)) => "failed",
+            AttemptEvent::Proof(Postcheck::Proven(_)) => "proven",
+            AttemptEvent::Proof(Postcheck::NotYet(_)) => "not-yet",
+            AttemptEvent::Proof(Postcheck::Refuted(_)) => "refuted",
+            AttemptEvent::Killed(Ok(())) => "killed",
+            AttemptEvent::Killed(Err(_)) => "not-killed",
+            AttemptEvent::Acknowledged => "acknowledged",
+            AttemptEvent::Expired => "expired",
+            AttemptEvent::Unwanted => "unwanted",
         }
     }
 }
 
-fn looked(seen: Precheck, known: &Known) -> Stage {
+fn looked(seen: Precheck, known: &AttemptFacts) -> AttemptStage {
     match seen {
-        Precheck::AlreadyDone(done) => Stage::End(bounded(done)),
-        Precheck::Running(unit) => Stage::Adopt(unit),
+        Precheck::AlreadyDone(done) => AttemptStage::End(bounded(done)),
+        Precheck::Running(unit) => AttemptStage::Adopt(unit),
         Precheck::Ready { .. } if known.started && !known.repeatable => {
             fail(AgentCode::EffectUnknown.failure(
                 "the agent exited after it recorded the start of this step, and no effect is visible; the \
              step is not started twice",
             ))
         }
-        Precheck::Ready { .. } if known.told.is_some() => Stage::Tell(None),
+        Precheck::Ready { .. } if known.told.is_some() => AttemptStage::Tell(None),
         Precheck::Ready { captured } => match &known.captured {
             // The first value is the original; a later look may see the change.
-            Some(first) => owe(first.clone(), known),
+            Some(first) => record_change(first.clone(), known),
             None if captured.len() > TEXT_MAX => fail(AgentCode::CapturedTooLong.failure(format_args!(
                 "the present value has {} bytes and may have at most {TEXT_MAX}",
                 captured.len()
             ))),
             // Nothing is changed that would have to be given back: there is nothing to remember.
-            None if captured.is_empty() && !known.owes => Stage::Confirm,
-            None => Stage::Capture(captured),
+            None if captured.is_empty() && !known.makes_change => AttemptStage::Confirm,
+            None => AttemptStage::Capture(captured),
         },
         Precheck::Mismatch { expected, found } => {
             fail(AgentCode::WorldDiffers.failure(format_args!("expected {expected}, found {found}")))
         }
         Precheck::Unknown(what) => fail(AgentCode::StateUnknown.failure(what)),
         Precheck::Refused(failure) => fail(failure),
-        Precheck::Blocked(blocked) if known.told.as_ref() == Some(&blocked) => Stage::Rest,
-        Precheck::Blocked(blocked) => Stage::Tell(Some(blocked)),
+        Precheck::Blocked(blocked) if known.told.as_ref() == Some(&blocked) => AttemptStage::Rest,
+        Precheck::Blocked(blocked) => AttemptStage::Tell(Some(blocked)),
     }
 }
 
@@ -306,38 +317,42 @@ fn busy(failure: Failure) -> Blocked {
     Blocked { text: failure.message(), code: failure.code, remedy }
 }
 
-fn owe(captured: String, known: &Known) -> Stage {
-    if known.owes { Stage::Owe(captured) } else { Stage::Confirm }
+fn record_change(captured: String, known: &AttemptFacts) -> AttemptStage {
+    if known.makes_change { AttemptStage::RecordChange(captured) } else { AttemptStage::Confirm }
 }
 
-fn not_current(known: &Known) -> Stage {
+fn not_current(known: &AttemptFacts) -> AttemptStage {
     if known.started {
         fail(AgentCode::Overtaken.failure("the rollout withdrew the step after its start was recorded"))
     } else {
-        Stage::End(Ending::Dropped)
+        AttemptStage::End(Ending::Dropped)
     }
 }
 
 /// What has started goes on to its end; what has not is given back.
-fn unwanted(stage: Stage, known: &Known) -> Stage {
-    if known.started || matches!(stage, Stage::Adopt(_)) { stage } else { Stage::End(Ending::Dropped) }
+fn unwanted(stage: AttemptStage, known: &AttemptFacts) -> AttemptStage {
+    if known.started || matches!(stage, AttemptStage::Adopt(_)) {
+        stage
+    } else {
+        AttemptStage::End(Ending::Dropped)
+    }
 }
 
-fn expired(stage: &Stage, known: &Known) -> Stage {
+fn expired(stage: &AttemptStage, known: &AttemptFacts) -> AttemptStage {
     match (stage, &known.unit) {
-        (Stage::Adopt(unit), _) | (_, Some(unit)) => Stage::Kill(unit.clone()),
+        (AttemptStage::Adopt(unit), _) | (_, Some(unit)) => AttemptStage::Kill(unit.clone()),
         (_, None) => fail(cause(known).0.failure(passed(known))),
     }
 }
 
 /// People must learn what was waited for, or they can only try again.
-fn passed(known: &Known) -> String {
+fn passed(known: &AttemptFacts) -> String {
     let blocked = || known.told.as_ref().map(|blocked| blocked.text.as_str());
     let why = known.unproven.as_deref().or_else(blocked).map(|why| format!(": {why}")).unwrap_or_default();
     format!("{}{why}", cause(known).1)
 }
 
-const fn cause(known: &Known) -> (AgentCode, &'static str) {
+const fn cause(known: &AttemptFacts) -> (AgentCode, &'static str) {
     if known.cancelled {
         (AgentCode::Cancelled, "the step did not finish")
     } else {
@@ -345,7 +360,7 @@ const fn cause(known: &Known) -> (AgentCode, &'static str) {
     }
 }
 
-fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
+fn killed(unit: &Unit, result: Result<(), Failure>, known: &AttemptFacts) -> AttemptStage {
     let passed = passed(known);
     match result {
         Ok(()) => {
@@ -364,11 +379,11 @@ fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
 /// What a record of the journal has left for a failure's text or a step's outputs. An agent that cannot write its journal exits.
 const RESULT_MAX: usize = PAYLOAD_MAX - 2 * TEXT_MAX - 512;
 
-fn fail(failure: Failure) -> Stage {
+fn fail(failure: Failure) -> AttemptStage {
     let message = failure.message();
     let failure = Failure::new(failure.code, &message[..message.floor_char_boundary(RESULT_MAX)]);
     let verdict: Option<Verdict> = None;
-    Stage::End(Ending::Failed { failure, verdict })
+    AttemptStage::End(Ending::Failed { failure, verdict })
 }
 
 /// What is larger than the state takes would be refused there, and the step would wait for ever.

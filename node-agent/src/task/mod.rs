@@ -14,8 +14,8 @@ pub mod trace;
 pub use attempt::TaskError;
 pub use context::Context;
 
-use crate::journal::Key;
-use attempt::Attempt;
+use crate::journal::AttemptKey;
+use attempt::RunningAttempt;
 use lockkeeper_core::{
     ids::{BalancerName, DatabaseName, LogIndex, MemberName},
     plan::Target,
@@ -59,10 +59,10 @@ enum Due {
 /// The attempts being carried out.
 struct Executor {
     context: Arc<Context>,
-    running: JoinSet<(Key, Lane, Result<(), TaskError>)>,
-    lanes: BTreeMap<Lane, Key>,
+    running: JoinSet<(AttemptKey, Lane, Result<(), TaskError>)>,
+    lanes: BTreeMap<Lane, AttemptKey>,
     /// Carried to their end in this life: a view from before is not a reason to begin again.
-    over: BTreeSet<Key>,
+    over: BTreeSet<AttemptKey>,
 }
 
 /// Runs until `stop` becomes true (then attempts are left where they are; units go on and are adopted by the next
@@ -107,16 +107,16 @@ impl Executor {
     }
 
     /// What can be taken up, in the order in which the rights were given; of each lane only the first will be.
-    fn due(&self, view: &View) -> BTreeMap<Key, (Lane, Due)> {
+    fn due(&self, view: &View) -> BTreeMap<AttemptKey, (Lane, Due)> {
         let mut due = BTreeMap::new();
         if orphan::has_heard(view.applied) {
             let journal = self.context.journal();
-            for (key, entry) in journal.ledger().open() {
+            for (key, entry) in journal.attempts().open() {
                 due.insert(*key, (Lane::of(&entry.target), Due::Orphan));
             }
         }
         for assignment in assignments_for(&view.state, &self.context.me) {
-            let key = Key::from(&assignment.attempt);
+            let key = AttemptKey::from(&assignment.attempt);
             let reported = self.context.entry(&key).is_some_and(|entry| entry.reported);
             if !reported {
                 let lane = Lane::of(&assignment.step.target);
@@ -127,12 +127,12 @@ impl Executor {
         due
     }
 
-    fn begin(&mut self, key: Key, lane: Lane, due: Due, seen: LogIndex) {
+    fn begin(&mut self, key: AttemptKey, lane: Lane, due: Due, seen: LogIndex) {
         let context = self.context.clone();
         match due {
             Due::Assigned(assignment) => {
                 let span = trace::attempt(&context.me, &assignment);
-                let attempt = span.in_scope(|| Attempt::new(context, *assignment, seen));
+                let attempt = span.in_scope(|| RunningAttempt::new(context, *assignment, seen));
                 self.running.spawn(async move { (key, lane, attempt.run().await) }.instrument(span));
             }
             Due::Orphan => {
@@ -143,7 +143,7 @@ impl Executor {
         }
     }
 
-    fn ended(&mut self, key: Key, lane: &Lane) {
+    fn ended(&mut self, key: AttemptKey, lane: &Lane) {
         self.lanes.remove(lane);
         self.over.insert(key);
     }

@@ -3,12 +3,12 @@
 //! After a restart the view this agent has may be older than the assignment, so the group is asked first.
 
 use super::{
-    attempt::{Attempt, TaskError},
+    attempt::{RunningAttempt, TaskError},
     context::Context,
 };
 use crate::{
     code::AgentCode,
-    journal::{Ending, Key, Record},
+    journal::{AttemptKey, Ending, Record},
 };
 use lockkeeper_core::{
     ids::LogIndex,
@@ -17,24 +17,24 @@ use lockkeeper_core::{
 use std::sync::Arc;
 
 /// Settles one open attempt.
-pub async fn settle(context: Arc<Context>, key: Key) -> Result<(), TaskError> {
+pub async fn settle(context: Arc<Context>, key: AttemptKey) -> Result<(), TaskError> {
     let (_, view) = context.ask().await;
     let assignment = context.assignment(&view, &key).or_else(|| rebuild(&view.state, &key, &context));
     match assignment {
-        Some(assignment) => Attempt::new(context, assignment, view.applied).run().await,
+        Some(assignment) => RunningAttempt::new(context, assignment, view.applied).run().await,
         None => close(&context, key),
     }
 }
 
 /// What the attempt was about, from the rollout that once handed it out. It is not wanted any more: nothing starts.
-fn rebuild(state: &State, key: &Key, context: &Context) -> Option<Assignment> {
+fn rebuild(state: &State, key: &AttemptKey, context: &Context) -> Option<Assignment> {
     let past = state.history.iter().map(Arc::as_ref);
     let rollout: &Rollout = state.rollout.iter().chain(past).find(|rollout| rollout.id == key.rollout)?;
     Some(Assignment::unassigned(rollout, rollout.step(key.step)?, key.reference(&context.me)))
 }
 
 /// The group does not even know the rollout any more: nobody waits for a report.
-fn close(context: &Context, key: Key) -> Result<(), TaskError> {
+fn close(context: &Context, key: AttemptKey) -> Result<(), TaskError> {
     let Some(entry) = context.entry(&key) else { return Ok(()) };
     if entry.ending.is_none() {
         let ending = if entry.started {

@@ -2,7 +2,7 @@
 //!
 //! Knows nothing of exporters. Without a subscriber all of it does nothing.
 
-use crate::journal::Key;
+use crate::journal::AttemptKey;
 use lockkeeper_core::{
     ids::MemberName,
     rollout::{Assignment, trace::SpanRef},
@@ -13,7 +13,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// A new span for an attempt.
 pub fn attempt(me: &MemberName, assignment: &Assignment) -> Span {
-    let (key, step) = (Key::from(&assignment.attempt), &assignment.step);
+    let (key, step) = (AttemptKey::from(&assignment.attempt), &assignment.step);
     let span = tracing::info_span!(
         parent: None,
         "attempt",

@@ -159,13 +159,13 @@ impl Log {
     }
 
     fn obey(&mut self, assignment: Assignment, world: &World) {
-        if assignment.step.owes.is_some() {
+        if assignment.step.makes_change.is_some() {
             let captured = World::ORIGINAL.to_owned();
-            self.must(Command::OwedIntent { attempt: assignment.attempt.clone(), captured });
+            self.must(Command::RecordChange { attempt: assignment.attempt.clone(), captured });
         }
         let mut outputs = BTreeMap::new();
         if let Action::CloseGrant(grant) = &assignment.step.action {
-            outputs.insert(StepValue::Judge.of(&grant.database), world.schema().to_owned());
+            outputs.insert(StepValue::SchemaFound.of(&grant.database), world.schema().to_owned());
         }
         let read_back = assignment.captured.clone();
         let result = OutcomeResult::Done { evidence: "told".into(), outputs, read_back, action_ms: None };

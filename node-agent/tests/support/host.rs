@@ -107,10 +107,10 @@ impl FakeHost {
         let world = self.world();
         let mut done = Done { evidence: format!("{} seen", work.action.kind()), ..Done::default() };
         if work.captured.is_some() {
-            done.read_back = owed_key(work).map(|key| world.setting(&key));
+            done.read_back = change_key(work).map(|key| world.setting(&key));
         }
         if let Action::CloseGrant(grant) = &work.action {
-            done.outputs.insert(StepValue::Judge.of(&grant.database), world.schema().into());
+            done.outputs.insert(StepValue::SchemaFound.of(&grant.database), world.schema().into());
         }
         done
     }
@@ -166,7 +166,7 @@ fn twin() -> Failure {
 }
 
 /// The setting a step changes or gives back.
-fn owed_key(work: &Work) -> Option<String> {
+fn change_key(work: &Work) -> Option<String> {
     match &work.action {
         Action::Drain(server) | Action::Admit(server) => {
             Some(format!("{}/{}", server.balancer, server.member))
@@ -174,9 +174,7 @@ fn owed_key(work: &Work) -> Option<String> {
         Action::StopService(service) | Action::StartService(service) => {
             Some(format!("{}/service", service.member))
         }
-        Action::ShutDoor(database) | Action::OpenDoor(database) => {
-            Some(format!("{}/door", database.database))
-        }
+        Action::LockOut(database) | Action::Unlock(database) => Some(format!("{}/door", database.database)),
         _ => None,
     }
 }
@@ -218,7 +216,7 @@ impl Host for FakeHost {
             let text = "no room".to_owned();
             return Precheck::Blocked(Blocked { code: "LK5301".into(), text, remedy: "make room".into() });
         }
-        let captured = match (&work.owes, owed_key(work)) {
+        let captured = match (&work.makes_change, change_key(work)) {
             (Some(_), Some(key)) => self.world().setting(&key),
             (Some(_) | None, _) => String::new(),
         };
@@ -241,7 +239,7 @@ impl Host for FakeHost {
             self.world().copies = true;
             self.clock.sleep(Millis(1000)).await;
         }
-        if let Some(key) = owed_key(work) {
+        if let Some(key) = change_key(work) {
             // Half of the change first: a look in between must not take it for the original.
             let value = match &work.captured {
                 Some(original) => original.clone(),

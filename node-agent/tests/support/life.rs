@@ -7,7 +7,7 @@ use super::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::{
-    Node, Parts,
+    AgentParts, RunningAgent,
     clock::Clock,
     journal::{Journal, MemoryDisk},
 };
@@ -143,7 +143,7 @@ pub fn live_behind(outside: &Outside, heard: &Log, plot: &Plot) -> (Outside, End
                 Ok(journal) => journal,
                 Err(error) => return End::Stuck(format!("journal: {error:?}")),
             };
-            let mut node = Node::start(Parts {
+            let mut node = RunningAgent::start(AgentParts {
                 me: me(),
                 agent_version: "test".into(),
                 allowed: plot.allowed.clone(),

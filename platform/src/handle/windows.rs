@@ -1,7 +1,5 @@
 //! Trees are merged only on Linux. No handle can be opened here, so no method is ever called.
 
-#![allow(missing_docs, reason = "unix.rs documents each item")]
-
 use std::{
     collections::BTreeMap,
     io,

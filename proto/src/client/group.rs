@@ -6,7 +6,7 @@ use crate::{
         GroupObserveRequest, GroupProposeRequest, GroupReadRequest, GroupWhoRequest, group_claim_reply::Word,
         group_client::GroupClient as Generated,
     },
-    port::Instance,
+    port::AgentInstance,
     transport::Speaking,
 };
 use lockkeeper_core::{
@@ -52,7 +52,7 @@ impl GroupClient {
 
     /// The same, telling which running of this agent speaks.
     #[must_use]
-    pub fn speaking_as(self, instance: &Instance) -> Self {
+    pub fn speaking_as(self, instance: &AgentInstance) -> Self {
         Self::made(self.channel, self.limit, Speaking::of(instance))
     }
 
@@ -92,9 +92,9 @@ impl GroupClient {
     }
 
     /// Asks which running answers.
-    pub async fn who(&self) -> Result<Instance, Status> {
+    pub async fn who(&self) -> Result<AgentInstance, Status> {
         let reply = self.client.clone().who(GroupWhoRequest {}).await?.into_inner();
-        Ok(Instance::told(&reply.instance))
+        Ok(AgentInstance::told(&reply.instance))
     }
 
     /// Forwards an encoded envelope to the leader.
@@ -182,7 +182,6 @@ pub struct BeatAnswer {
 
 /// A sign of life, see [`GroupClient::beat`].
 #[derive(Debug, Clone, Default)]
-#[allow(missing_docs, reason = "described at the message of the same name")]
 pub struct GroupBeat {
     pub member: String,
     pub incarnation: u32,

@@ -7,7 +7,7 @@ mod submission;
 
 use crate::{
     pb::{
-        IssuingAuthority, OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest,
+        IssuingAuthority, OperatorAcceptChangeRequest, OperatorApplyRequest, OperatorApproveRequest,
         OperatorCaRotateRequest, OperatorClusterApplyRequest, OperatorConsoleRequest, OperatorExcludeRequest,
         OperatorIssueRequest, OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest,
         OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
@@ -39,12 +39,11 @@ pub struct OperatorClient(Generated<InterceptedService<Channel, InjectTrace>>);
 
 /// Which view is wanted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the words of the command line")]
 pub enum ViewKind {
     Status,
     History,
     Members,
-    Owed,
+    Changes,
     Locks,
     Doctor,
     Cluster,
@@ -54,7 +53,6 @@ pub enum ViewKind {
 
 /// What people decide while a rollout is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the words of the command line")]
 pub enum Control {
     Pause,
     Resume,
@@ -63,7 +61,6 @@ pub enum Control {
 
 /// What an admin changes about an operator, a member or the authority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the words of the command line")]
 pub enum TrustChange {
     Revoke,
     MemberRemove,
@@ -73,7 +70,7 @@ pub enum TrustChange {
 
 /// A change's answer: what the group said, or why the file was not accepted.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer {
+pub enum ChangeAnswer {
     /// Committed; applied or rejected.
     Reply(Reply),
     /// Rendered faults of a file.
@@ -82,7 +79,6 @@ pub enum Answer {
 
 /// See `OperatorPlanReply`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "described at the message of the same name")]
 pub struct Planned {
     pub plan: String,
     pub text: String,
@@ -93,8 +89,7 @@ pub struct Planned {
 
 /// See `OperatorCheckReply`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "described at the message of the same name")]
-pub struct Checked {
+pub struct CheckAnswer {
     pub json: String,
     pub text: String,
     pub blocked: u32,
@@ -103,7 +98,6 @@ pub struct Checked {
 
 /// See `OperatorConsoleReply`.
 #[derive(Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "described at the message of the same name")]
 pub struct ConsolePass {
     pub pass: String,
     pub name: String,
@@ -119,7 +113,6 @@ pub struct ConsolePass {
 
 /// An operator's new certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs, reason = "described at the message of the same name")]
 pub struct Issued {
     pub chain: Vec<Vec<u8>>,
     pub roots: Vec<Vec<u8>>,
@@ -132,11 +125,11 @@ fn timed<T>(message: T, deadline: Duration) -> Request<T> {
     request
 }
 
-fn answer(reply: &OperatorReply) -> Result<Answer, Status> {
+fn answer(reply: &OperatorReply) -> Result<ChangeAnswer, Status> {
     if !reply.faults.is_empty() {
-        return Ok(Answer::Faults(reply.faults.clone()));
+        return Ok(ChangeAnswer::Faults(reply.faults.clone()));
     }
-    stored::decode_reply(&reply.reply).map(Answer::Reply).map_err(|e| Status::data_loss(e.to_string()))
+    stored::decode_reply(&reply.reply).map(ChangeAnswer::Reply).map_err(|e| Status::data_loss(e.to_string()))
 }
 
 impl OperatorClient {
@@ -153,7 +146,7 @@ impl OperatorClient {
             ViewKind::Status
             | ViewKind::History
             | ViewKind::Members
-            | ViewKind::Owed
+            | ViewKind::Changes
             | ViewKind::Cluster
             | ViewKind::Trust
             | ViewKind::Audit => CALL_DEADLINE,
@@ -164,7 +157,7 @@ impl OperatorClient {
             ViewKind::Status => client.status(request).await,
             ViewKind::History => client.history(request).await,
             ViewKind::Members => client.members(request).await,
-            ViewKind::Owed => client.owed(request).await,
+            ViewKind::Changes => client.temporary_changes(request).await,
             ViewKind::Locks => client.locks(request).await,
             ViewKind::Doctor => client.doctor(request).await,
             ViewKind::Cluster => client.cluster_show(request).await,
@@ -236,10 +229,10 @@ impl OperatorClient {
     }
 
     /// Looks whether a plan could be carried out.
-    pub async fn check(&self, to: String) -> Result<Checked, Status> {
+    pub async fn check(&self, to: String) -> Result<CheckAnswer, Status> {
         let request = timed(crate::pb::OperatorCheckRequest { linearizable: true, to }, LAST_LOOK_DEADLINE);
         let r = self.0.clone().check(request).await?.into_inner();
-        Ok(Checked { json: r.json, text: r.text, blocked: r.blocked, warnings: r.warnings })
+        Ok(CheckAnswer { json: r.json, text: r.text, blocked: r.blocked, warnings: r.warnings })
     }
 
     /// Tries an upgrade on copies, or looks how far that is: the JSON of what is known, or why nothing is tried.
@@ -274,7 +267,7 @@ impl OperatorClient {
         plan: String,
         role: String,
         reference: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorApproveRequest { request_id: id, plan, reference, role }, LOOK_DEADLINE);
         answer(&self.0.clone().approve(request).await?.into_inner())
     }
@@ -286,17 +279,17 @@ impl OperatorClient {
         plan: String,
         anyway: bool,
         skip: Vec<String>,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         self.apply_request(OperatorApplyRequest { request_id: id, plan, anyway, skip, start_at: None }).await
     }
 
     /// The same with every field.
-    pub async fn apply_request(&self, request: OperatorApplyRequest) -> Result<Answer, Status> {
+    pub async fn apply_request(&self, request: OperatorApplyRequest) -> Result<ChangeAnswer, Status> {
         answer(&self.0.clone().apply(timed(request, LAST_LOOK_DEADLINE)).await?.into_inner())
     }
 
     /// Pauses, resumes or aborts.
-    pub async fn control(&self, id: String, what: Control, reason: String) -> Result<Answer, Status> {
+    pub async fn control(&self, id: String, what: Control, reason: String) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorReasonRequest { request_id: id, reason }, CALL_DEADLINE);
         let mut client = self.0.clone();
         let reply = match what {
@@ -314,13 +307,13 @@ impl OperatorClient {
         reason: String,
         accept_loss: Option<u64>,
         anyway: bool,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorRestoreRequest { request_id: id, reason, accept_loss, anyway: Some(anyway) };
         answer(&self.0.clone().restore(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
     /// Lets a failed step be tried again.
-    pub async fn retry(&self, id: String, step: u32) -> Result<Answer, Status> {
+    pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorRetryRequest { request_id: id, step }, CALL_DEADLINE);
         answer(&self.0.clone().retry(request).await?.into_inner())
     }
@@ -334,7 +327,7 @@ impl OperatorClient {
         to: String,
         restore_first: bool,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorTakeoverRequest { request_id: id, database, to, reason, restore_first };
         answer(&self.0.clone().takeover(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
@@ -351,7 +344,7 @@ impl OperatorClient {
         request_id: String,
         rollout: u64,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorRollbackRequest { request_id, rollout, reason, ..Default::default() };
         answer(&self.0.clone().approve_rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
@@ -364,28 +357,33 @@ impl OperatorClient {
         reason: String,
         accept_loss: bool,
         anyway: bool,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message =
             OperatorRollbackRequest { request_id, rollout, reason, accept_loss, anyway: Some(anyway) };
         answer(&self.0.clone().rollback(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
     /// Ends the exclusion of a member.
-    pub async fn include(&self, id: String, member: String, reason: String) -> Result<Answer, Status> {
+    pub async fn include(&self, id: String, member: String, reason: String) -> Result<ChangeAnswer, Status> {
         let message = OperatorNameRequest { request_id: id, name: member, reason };
         answer(&self.0.clone().include(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
     /// Accepts the installed release with the present schemas.
-    pub async fn accept_schema(&self, request_id: String, reason: String) -> Result<Answer, Status> {
+    pub async fn accept_schema(&self, request_id: String, reason: String) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorReasonRequest { request_id, reason }, LAST_LOOK_DEADLINE);
         answer(&self.0.clone().accept_schema(request).await?.into_inner())
     }
 
     /// Answers for something that stays owed.
-    pub async fn accept_owed(&self, id: String, key: String, reason: String) -> Result<Answer, Status> {
-        let request = timed(OperatorAcceptOwedRequest { request_id: id, key, reason }, CALL_DEADLINE);
-        answer(&self.0.clone().accept_owed(request).await?.into_inner())
+    pub async fn accept_change(
+        &self,
+        id: String,
+        key: String,
+        reason: String,
+    ) -> Result<ChangeAnswer, Status> {
+        let request = timed(OperatorAcceptChangeRequest { request_id: id, key, reason }, CALL_DEADLINE);
+        answer(&self.0.clone().accept_change(request).await?.into_inner())
     }
 
     /// Puts a cluster file into force.
@@ -395,7 +393,7 @@ impl OperatorClient {
         file_name: String,
         text: String,
         profile: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorClusterApplyRequest { request_id: id, file_name, text, profile };
         answer(&self.0.clone().cluster_apply(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
@@ -433,7 +431,7 @@ impl OperatorClient {
         name: String,
         id: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorRevokeCredentialRequest { request_id, name, id, reason };
         answer(&self.0.clone().revoke_credential(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
@@ -444,7 +442,7 @@ impl OperatorClient {
         request_id: String,
         names: Vec<String>,
         all: bool,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorPermitRenewalRequest { request_id, names, all };
         answer(&self.0.clone().permit_renewal(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
@@ -456,7 +454,7 @@ impl OperatorClient {
         what: TrustChange,
         name: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorNameRequest { request_id: id, name, reason }, CALL_DEADLINE);
         let mut client = self.0.clone();
         let reply = match what {
@@ -477,7 +475,7 @@ impl OperatorClient {
         certificate: Vec<u8>,
         key: Vec<u8>,
         cross: Vec<u8>,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let issuing = Some(IssuingAuthority { certificate, key });
         let message = OperatorCaRotateRequest { request_id: id, root, issuing, cross };
         answer(&self.0.clone().ca_rotate(timed(message, CALL_DEADLINE)).await?.into_inner())

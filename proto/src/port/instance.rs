@@ -5,12 +5,12 @@ use std::fmt;
 
 /// The machine's boot and a random number, as text; empty when it is not told (an old build, the simulation).
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Instance(String);
+pub struct AgentInstance(String);
 
 /// A boot id and a random number have 36 characters each.
 const LENGTH_MAX: usize = 128;
 
-impl Instance {
+impl AgentInstance {
     /// This running, by the machine's boot id and a number that no other running has.
     pub fn new(boot: Option<&str>, unique: impl fmt::Display) -> Self {
         Self::told(&format!("{}/{unique}", boot.unwrap_or("-")))
@@ -33,7 +33,7 @@ impl Instance {
     }
 }
 
-impl fmt::Display for Instance {
+impl fmt::Display for AgentInstance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.0)
     }

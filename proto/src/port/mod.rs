@@ -7,6 +7,6 @@ pub mod observer;
 pub mod report;
 pub use clock::Clock;
 pub use group::{Group, GroupError, Proposal, View};
-pub use instance::Instance;
+pub use instance::AgentInstance;
 pub use observer::Observer;
 pub use report::HostReport;

@@ -136,7 +136,7 @@ pub enum TransportError {
     #[error("LK4021: the peer refused our certificate: {why}")]
     Refused {
         /// The peer's reason.
-        why: Refusal,
+        why: CertificateRefusal,
     },
     /// The identity was revoked, or the time without one ran out, while the connection was open.
     #[error("LK4022: the connection was ended: {reason}")]
@@ -148,7 +148,7 @@ pub enum TransportError {
 
 /// Why a peer refused our certificate, as its TLS alert tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum CertificateRefusal {
     /// We presented none.
     #[error("none was presented")]
     Missing,

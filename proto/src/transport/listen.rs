@@ -61,7 +61,7 @@ pub struct Accepted {
     pub address: SocketAddr,
 }
 
-struct Door {
+struct Acceptor {
     tls: Tls,
     limits: ListenLimits,
     handshakes: Arc<Semaphore>,
@@ -121,7 +121,7 @@ pub fn listen(listener: TcpListener, tls: Tls, limits: ListenLimits) -> io::Resu
     let (to_joining, joining) = mpsc::channel(super::limits::BACKLOG);
     let (to_renewing, renewing) = mpsc::channel(super::limits::BACKLOG);
     let (to_browsers, browsers) = mpsc::channel(super::limits::BACKLOG);
-    let door = Door {
+    let acceptor = Acceptor {
         tls,
         handshakes: Arc::new(Semaphore::new(limits.handshakes)),
         sources: Arc::default(),
@@ -135,7 +135,7 @@ pub fn listen(listener: TcpListener, tls: Tls, limits: ListenLimits) -> io::Resu
         to_renewing,
         to_browsers,
     };
-    tokio::spawn(accept(listener, Arc::new(door)));
+    tokio::spawn(accept(listener, Arc::new(acceptor)));
     Ok(Accepted {
         peers: Box::pin(ReceiverStream::new(peers)),
         joining: Box::pin(ReceiverStream::new(joining)),
@@ -145,21 +145,21 @@ pub fn listen(listener: TcpListener, tls: Tls, limits: ListenLimits) -> io::Resu
     })
 }
 
-async fn accept(listener: TcpListener, door: Arc<Door>) {
+async fn accept(listener: TcpListener, acceptor: Arc<Acceptor>) {
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            () = door.closed() => return,
+            () = acceptor.closed() => return,
         };
         match accepted {
-            Ok((stream, from)) => match door.admit(from.ip()) {
+            Ok((stream, from)) => match acceptor.admit(from.ip()) {
                 Ok(slots) => {
-                    let door = door.clone();
+                    let acceptor = acceptor.clone();
                     tokio::spawn(async move {
-                        let result = door.handshake(stream, from).await;
+                        let result = acceptor.handshake(stream, from).await;
                         drop(slots);
                         match result {
-                            Ok((wish, io)) => door.hand_on(wish, io).await,
+                            Ok((wish, io)) => acceptor.hand_on(wish, io).await,
                             Err(reason) => tracing::warn!(%from, %reason, "connection refused"),
                         }
                     });
@@ -174,7 +174,7 @@ async fn accept(listener: TcpListener, door: Arc<Door>) {
     }
 }
 
-impl Door {
+impl Acceptor {
     async fn closed(&self) {
         self.to_peers.closed().await;
         self.to_joining.closed().await;
@@ -293,14 +293,14 @@ impl Door {
     }
 
     async fn hand_on(&self, wish: Wish, io: PeerIo) {
-        let door = match wish {
+        let acceptor = match wish {
             Wish::Peer => &self.to_peers,
             Wish::Join => &self.to_joining,
             Wish::Renew => &self.to_renewing,
             Wish::Browse => &self.to_browsers,
         };
         // Nobody serves this door any more; dropping the connection tells the caller.
-        let _ = door.send(Ok(io)).await;
+        let _ = acceptor.send(Ok(io)).await;
     }
 }
 

@@ -31,7 +31,7 @@ pub use dial::{
     Dialer, TlsDialer, channel, join_channel, local_channel, patient_local_channel, renew_channel,
 };
 pub use digest::CaDigest;
-pub use error::{Refusal, TransportError, code_of, coded_status, is_silence};
+pub use error::{CertificateRefusal, TransportError, code_of, coded_status, is_silence};
 pub use io::{Incoming, PeerIo, Wire};
 pub use listen::{Accepted, ListenLimits, listen};
 pub use peer::{ExpectedPeer, NodePeer, PeerIdentity, PeerInfo, node, peer, peer_info};
@@ -39,7 +39,7 @@ pub use peer::{ExpectedPeer, NodePeer, PeerIdentity, PeerInfo, node, peer, peer_
 pub use pipe::listen_local;
 pub use revocation::Revocations;
 pub use serve::{ServeError, joining_server, peer_server, renewing_server};
-pub use site::{Guests, Site};
+pub use site::{Guests, SiteCertificate};
 pub use speaking::{Speaking, speaker};
 pub use tls::{Credentials, Tls, crypto_provider, install_crypto};
 pub use trace::{InjectTrace, TraceParent, adopt_trace};

@@ -4,7 +4,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 use std::io;
 use std::sync::Arc;
 
-use super::error::{Refusal, TransportError};
+use super::error::{CertificateRefusal, TransportError};
 
 /// Our error for a failed handshake.
 pub(super) fn reason(error: io::Error) -> TransportError {
@@ -42,15 +42,15 @@ fn certificate(fault: &CertificateError) -> Option<TransportError> {
 
 fn alert_reason(alert: AlertDescription) -> Option<TransportError> {
     let why = match alert {
-        AlertDescription::CertificateRequired => Refusal::Missing,
-        AlertDescription::CertificateExpired => Refusal::Expired,
-        AlertDescription::CertificateRevoked => Refusal::Revoked,
+        AlertDescription::CertificateRequired => CertificateRefusal::Missing,
+        AlertDescription::CertificateExpired => CertificateRefusal::Expired,
+        AlertDescription::CertificateRevoked => CertificateRefusal::Revoked,
         // A chain that ends in a key we do not trust may fail as a bad signature: two roots can share a name.
-        AlertDescription::UnknownCA | AlertDescription::DecryptError => Refusal::UnknownIssuer,
+        AlertDescription::UnknownCA | AlertDescription::DecryptError => CertificateRefusal::UnknownIssuer,
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateUnknown
-        | AlertDescription::AccessDenied => Refusal::Identity,
+        | AlertDescription::AccessDenied => CertificateRefusal::Identity,
         AlertDescription::NoApplicationProtocol | AlertDescription::ProtocolVersion => {
             return Some(TransportError::WrongProtocol);
         }

@@ -20,7 +20,7 @@ const ALPN_HTTP1: &[u8] = b"http/1.1";
 pub type Guests = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// A certificate for browsers, with its key.
-pub struct Site {
+pub struct SiteCertificate {
     /// The certificate, then its issuers; DER.
     pub chain: Vec<Vec<u8>>,
     /// The private key of the first of them; PKCS#8, PKCS#1 or SEC1 DER.
@@ -41,7 +41,7 @@ pub(super) fn is_browser(offered: &[Vec<u8>]) -> bool {
 }
 
 impl Shown {
-    pub fn new(site: Site) -> Result<Self, TransportError> {
+    pub fn new(site: SiteCertificate) -> Result<Self, TransportError> {
         let provider = super::crypto_provider();
         let key = PrivateKeyDer::try_from(site.key).map_err(|_| unusable("the private key"))?;
         let chain = site.chain.into_iter().map(CertificateDer::from).collect();

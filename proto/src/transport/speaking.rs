@@ -1,7 +1,7 @@
 //! Which running of an agent makes a call: request metadata, beside the trace.
 
 use super::trace::InjectTrace;
-use crate::port::Instance;
+use crate::port::AgentInstance;
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataValue},
@@ -17,7 +17,7 @@ pub struct Speaking(Option<MetadataValue<Ascii>>);
 
 impl Speaking {
     /// Tells this running.
-    pub fn of(instance: &Instance) -> Self {
+    pub fn of(instance: &AgentInstance) -> Self {
         // An instance is plain ASCII by its making; the silent one is not told.
         Self(instance.as_str().parse().ok().filter(|_| !instance.is_silent()))
     }
@@ -33,7 +33,7 @@ impl Interceptor for Speaking {
 }
 
 /// Server side: the caller's running.
-pub fn speaker<T>(request: &Request<T>) -> Instance {
+pub fn speaker<T>(request: &Request<T>) -> AgentInstance {
     let told = request.metadata().get(KEY).and_then(|value| value.to_str().ok());
-    told.map(Instance::told).unwrap_or_default()
+    told.map(AgentInstance::told).unwrap_or_default()
 }

@@ -14,7 +14,7 @@ use super::config::{Configs, Own};
 use super::error::TransportError;
 use super::limits::{CHAIN_MAX, ROOTS_MAX};
 use super::revocation::Revocations;
-use super::site::{Shown, Site};
+use super::site::{Shown, SiteCertificate};
 use super::verify::Trust;
 
 /// What a process proves itself with and whom it believes. Holds a private key, which `Debug` does not
@@ -88,7 +88,7 @@ impl Tls {
     }
 
     /// Lets browsers in from now on, and shows them this. Before that they are callers like all others.
-    pub fn show(&self, site: Site) -> Result<(), TransportError> {
+    pub fn show(&self, site: SiteCertificate) -> Result<(), TransportError> {
         self.site.store(Some(Arc::new(Shown::new(site)?)));
         Ok(())
     }

@@ -15,7 +15,7 @@ pub use append::{AppendFrame, AppendRequest, AppendResponse};
 pub use election::{TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse};
 pub use error::{Problem, WireError};
 pub use header::{Header, Party};
-pub use log::{Entry, LogId, Payload, Term};
+pub use log::{LogId, Payload, Term, WireEntry};
 pub use membership::{Membership, Seat};
 pub use snapshot::{SnapshotFrame, SnapshotHead, SnapshotMeta};
 

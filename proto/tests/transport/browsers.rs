@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use lockkeeper_core::identity::Role;
-use lockkeeper_proto::transport::Site;
+use lockkeeper_proto::transport::SiteCertificate;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -26,7 +26,7 @@ async fn a_browser_without_certificate_gets_in_only_while_guests_are_welcome() {
     let welcome = Arc::new(AtomicBool::new(false));
     let (site, asked) = (ca.node("n1", 1), welcome.clone());
     let guests = Arc::new(move || asked.load(Ordering::Relaxed));
-    port.tls.show(Site { chain: site.chain, key: site.key, guests }).unwrap();
+    port.tls.show(SiteCertificate { chain: site.chain, key: site.key, guests }).unwrap();
     assert!(browse(&port, None).await.is_err(), "nobody asked for guests");
     let anna = ca.operator("anna", Role::Viewer);
     assert_eq!(browse(&port, Some(&anna)).await.unwrap(), "viewer anna");

@@ -39,12 +39,12 @@ async fn an_expired_node_reaches_renewal_and_nothing_else() {
 async fn nothing_else_may_be_wrong_with_the_certificate() {
     let (ca, foreign) = (TestCa::new(), TestCa::new());
     let port = Port::open(ca.node("n1", 1)).await;
-    let mut stranger = foreign.leaf(expired("n2"));
-    stranger.roots.push(ca.root.clone());
+    let mut unknown = foreign.leaf(expired("n2"));
+    unknown.roots.push(ca.root.clone());
     let early =
         leaf("n2", Leaf { starts: HOUR, ends_in: 3 * HOUR, started_ago: Duration::ZERO, ..Leaf::default() });
     let server_only = Leaf { client: false, ..expired("n2") };
-    for (what, bad) in [("foreign", stranger), ("too early", ca.leaf(early))] {
+    for (what, bad) in [("foreign", unknown), ("too early", ca.leaf(early))] {
         assert!(renewing(bad, &port).await.is_err(), "{what}");
     }
     // Our own side refuses to load it; a raw client does not.

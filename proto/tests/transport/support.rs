@@ -179,17 +179,17 @@ impl Service<http::Request<Body>> for Who {
 }
 
 /// Lets everybody in, and says so.
-pub struct OpenDoor;
+pub struct AdmitAll;
 
 #[tonic::async_trait]
-impl Enrol for OpenDoor {
+impl Enrol for AdmitAll {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         assert_eq!(*peer(&request)?, PeerIdentity::Joining);
         Ok(Response::new(JoinResponse { node_id: 7, ..JoinResponse::default() }))
     }
 }
 
-/// A port with [`Who`] behind the certificate and [`OpenDoor`] before it.
+/// A port with [`Who`] behind the certificate and [`AdmitAll`] before it.
 pub struct Port {
     pub address: String,
     pub socket: SocketAddr,
@@ -215,7 +215,7 @@ impl Port {
             server.add_service(Who).serve_with_incoming(peers).await.unwrap();
         });
         let joining = tokio::spawn(async move {
-            let enrol = EnrolServer::new(OpenDoor);
+            let enrol = EnrolServer::new(AdmitAll);
             joining_server().add_service(enrol).serve_with_incoming(joining).await.unwrap();
         });
         let renewing = tokio::spawn(async move {

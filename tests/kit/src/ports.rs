@@ -33,16 +33,16 @@ pub fn free() -> u16 {
         if let Some(port) = reserved.0.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()) {
             return port;
         }
-        let (block, holder) = reserve();
+        let (block, reservation) = reserve();
         reserved.0 = block;
-        reserved.1.push(holder);
+        reserved.1.push(reservation);
     }
 }
 
 /// The first of fifty ports in a row, for a program that chooses among them.
 pub fn block() -> u16 {
-    let (block, holder) = reserve();
-    RESERVED.lock().unwrap().1.push(holder);
+    let (block, reservation) = reserve();
+    RESERVED.lock().unwrap().1.push(reservation);
     block.start
 }
 
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn no_port_is_given_twice_or_from_the_block_of_another_process() {
-        let (theirs, _holder) = reserve();
+        let (theirs, _reservation) = reserve();
         let given: BTreeSet<u16> = (0..3 * BLOCK).map(|_| free()).collect();
         assert_eq!(given.len(), usize::from(3 * BLOCK));
         assert!(!given.iter().any(|port| theirs.contains(port)));

@@ -2,6 +2,7 @@
 //! something.
 
 mod ansible;
+pub mod backup_method;
 pub mod demo;
 pub mod disk;
 pub mod files;
@@ -16,7 +17,6 @@ pub mod rollouts;
 pub mod trial;
 pub mod trio;
 pub mod usage;
-pub mod way_back;
 
 use std::{fmt, time::Duration};
 

@@ -12,7 +12,7 @@ use crate::bed::{
     tools::{self, Share},
 };
 use anyhow::{Context as _, Result, ensure};
-use lockkeeper_agent::{data::ISOLATION, isolation::Note};
+use lockkeeper_agent::{data::ISOLATION, isolation::IsolationNote};
 use lockkeeper_kit::cluster;
 use std::{
     collections::BTreeMap, fs, fs::File, net::Ipv4Addr, os::unix::fs::symlink, path::Path, time::Duration,
@@ -376,7 +376,7 @@ impl CloneBed {
 
     /// When the isolation of a host was last proven, unix ms; none if it is not.
     pub fn proven(&self, name: &str) -> Result<Option<u64>> {
-        Ok(Note::load(&self.data(name).join(ISOLATION))?.and_then(|note| note.proven_ms))
+        Ok(IsolationNote::load(&self.data(name).join(ISOLATION))?.and_then(|note| note.proven_ms))
     }
 
     /// Whether a host gets an answer from an address.

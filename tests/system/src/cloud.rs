@@ -140,8 +140,8 @@ impl Cloud {
     }
 
     /// Judges the servers' own events since `since`, the records that are served now, and what the hosts say.
-    pub fn judge(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
-        self.nodes.judge(since, (version, upgrades), |evidence| {
+    pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
+        self.nodes.verify(since, (version, upgrades), |evidence| {
             let records = evidence.join("records");
             fs::write(&records, self.nodes.postgres.ask(PRYSM.name, "select id from entry")?)?;
             let mut more =

@@ -60,8 +60,8 @@ impl MasterData {
             tools::script(&host.directory().join("opt/profisee/by-hand"), SHIPPED)?;
             let etc = host.directory().join("etc/profisee");
             fs::write(etc.join("answers"), answers(host, store, PROFISEE.login))?;
-            let minted = ("{credential.user}", "{credential.password}");
-            Ok(fs::write(etc.join("answers.template"), answers(host, store, minted))?)
+            let placeholders = ("{credential.user}", "{credential.password}");
+            Ok(fs::write(etc.join("answers.template"), answers(host, store, placeholders))?)
         })?;
         nodes.users_come("/Profisee/")?;
         Ok(Self { nodes })
@@ -183,8 +183,8 @@ impl MasterData {
     }
 
     /// Judges the nodes' own events since `since` and the records that are served now.
-    pub fn judge(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
-        self.nodes.judge(since, (version, upgrades), |evidence| {
+    pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
+        self.nodes.verify(since, (version, upgrades), |evidence| {
             let records = evidence.join("records");
             fs::write(&records, self.nodes.postgres.ask(PROFISEE.name, "select id from record")?)?;
             Ok(vec!["--records".to_owned(), tools::path(&records)?.to_owned()])

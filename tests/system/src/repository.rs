@@ -281,8 +281,8 @@ impl Repository {
 
     /// Judges the nodes' own events since `since`, the rows and the content that serve now. `kept`: releases whose documents
     /// must be there, empty for all.
-    pub fn judge(&self, since: f64, version: &str, upgrades: u32, kept: &[&str]) -> Result<Ran> {
-        self.nodes.judge(since, (version, upgrades), |evidence| {
+    pub fn verify(&self, since: f64, version: &str, upgrades: u32, kept: &[&str]) -> Result<Ran> {
+        self.nodes.verify(since, (version, upgrades), |evidence| {
             let ask = |sql: &str| self.nodes.postgres.ask(ALFRESCO.name, sql);
             let (rows, corrupt) = (evidence.join("rows"), evidence.join("corrupt"));
             fs::write(&rows, ask("select url || '|' || hash from alf_content")?)?;

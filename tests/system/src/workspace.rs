@@ -162,8 +162,8 @@ impl Workspace {
     }
 
     /// Judges the servers' own events since `since`, the records that are served now, and what hosts and databases say.
-    pub fn judge(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
-        self.nodes.judge(since, (version, upgrades), |evidence| {
+    pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
+        self.nodes.verify(since, (version, upgrades), |evidence| {
             let ask = |database: &str, sql: &str| self.nodes.postgres.ask(database, sql);
             let records = evidence.join("records");
             fs::write(&records, ask("personalization", PROFILES)?)?;

@@ -8,8 +8,8 @@ use std::{fs, process::Command};
 
 #[test]
 fn what_earlier_releases_stored_opens() {
-    let judge = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/check.py");
-    let out = Command::new(judge).env("LOCKKEEPER_BIN", binary().unwrap()).output().unwrap();
+    let checker = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/check.py");
+    let out = Command::new(checker).env("LOCKKEEPER_BIN", binary().unwrap()).output().unwrap();
     let told = String::from_utf8_lossy(&out.stdout);
     assert!(out.status.success(), "{told}{}", String::from_utf8_lossy(&out.stderr));
     for release in ["885302f", "de6231d", "6dea549", "dd8ba61", "b047769"] {

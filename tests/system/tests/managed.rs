@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use lockkeeper_kit::managed::Service;
 use lockkeeper_tests::{
     bed::process::{Ran, wait_for},
-    kills::night::plan,
+    kills::rollout::plan,
     managed::{ManagedSite, Setting},
 };
 use serde_json::Value;

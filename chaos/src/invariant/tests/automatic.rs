@@ -7,13 +7,13 @@ fn rows_that_an_automatic_rollback_discards_are_seen() {
     for (lost, wishes, is_broken) in
         [(0, &[][..], false), (7, &[], true), (7, &[Wish::Restore(Some(7))], false)]
     {
-        let mut night = Night::new();
-        night.tell(1, None, "automatic rollback begins: step-failed");
-        night.look(&[], &[], wishes);
-        night.world.database.rows -= lost;
-        let rows = night.world.database.rows;
-        night.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
-        assert_eq!(night.broken().contains(&Name::NoWriteLost), is_broken);
+        let mut scenario = Scenario::new();
+        scenario.tell(1, None, "automatic rollback begins: step-failed");
+        scenario.look(&[], &[], wishes);
+        scenario.world.database.rows -= lost;
+        let rows = scenario.world.database.rows;
+        scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
+        assert_eq!(scenario.broken().contains(&Name::NoWriteLost), is_broken);
     }
 }
 
@@ -26,12 +26,12 @@ fn only_a_failed_health_check_in_a_rollback_lets_the_next_member_start() {
         ("aborted by ola", "start-service n1 failed: SIM03", true),
         ("resumed by ola", "prove n1 failed: SIM02", true),
     ] {
-        let mut night = Night::new();
-        night.tell(1, None, decision);
-        night.look(&[], &[starting("n1")], &[]);
-        night.tell(2, None, failure);
-        night.look(&[], &[starting("n2")], &[]);
-        assert_eq!(night.broken().contains(&Name::SerialStart), is_broken, "{decision}, {failure}");
+        let mut scenario = Scenario::new();
+        scenario.tell(1, None, decision);
+        scenario.look(&[], &[starting("n1")], &[]);
+        scenario.tell(2, None, failure);
+        scenario.look(&[], &[starting("n2")], &[]);
+        assert_eq!(scenario.broken().contains(&Name::SerialStart), is_broken, "{decision}, {failure}");
     }
 }
 

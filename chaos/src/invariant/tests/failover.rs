@@ -28,7 +28,7 @@ fn a_failover_loses_the_tail_and_a_switchover_does_not() {
 
 #[test]
 fn running_ahead_of_a_standby_is_seen() {
-    for fact in [Fact::UpgradeBegan { token: token(5), holder: member("n1") }, Fact::DoorOpened] {
+    for fact in [Fact::UpgradeBegan { token: token(5), migrating_node: member("n1") }, Fact::Unlocked] {
         let mut world = lagging();
         world.database.schema = NEW.1;
         assert!(objects(&world, fact.clone()));
@@ -42,9 +42,9 @@ fn running_ahead_of_a_standby_is_seen() {
 #[test]
 fn unlocking_an_incomplete_migration_is_seen() {
     let mut world = lagging();
-    assert!(!objects(&world, Fact::DoorOpened));
+    assert!(!objects(&world, Fact::Unlocked));
     world.database.incomplete = true;
-    assert!(objects(&world, Fact::DoorOpened));
+    assert!(objects(&world, Fact::Unlocked));
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn rows_written_through_a_lost_lockout_need_a_new_acceptance() {
         look(&world, world.books.lines(), &[]);
         world.database.rows += 3;
         let lines =
-            [Fact::DoorShut, Fact::Restored { set: "s".into(), rows: 0 }].map(|fact| line("db1", fact));
+            [Fact::LockedOut, Fact::Restored { set: "s".into(), rows: 0 }].map(|fact| line("db1", fact));
         look(&world, &lines, if accepts_again { &accepts[..] } else { &[] });
         assert_eq!(invariants.broken().all(|broken| broken.name != Name::SurvivesFailover), accepts_again);
     }

@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[test]
-fn who_is_left_out_is_neither_forgotten_nor_owed_anything() {
+fn who_is_left_out_is_neither_forgotten_nor_left_with_changes_to_revert() {
     let (before, mut after) = (world(), world());
     after.take_out(1);
     after.sites.get_mut(&member("n1")).unwrap().link = NEW.0.into();
@@ -27,10 +27,10 @@ fn who_is_left_out_is_neither_forgotten_nor_owed_anything() {
             ..case
         });
         let names = invariants.broken().map(|violation| violation.name);
-        names.filter(|name| [Name::OwedSettled, Name::NobodyForgotten].contains(name)).collect::<Vec<_>>()
+        names.filter(|name| [Name::ChangesReverted, Name::NobodyForgotten].contains(name)).collect::<Vec<_>>()
     };
     assert!(found("n2 is excluded by ola: as advised").is_empty());
-    assert_eq!(found("n2 is away"), [Name::OwedSettled, Name::NobodyForgotten]);
+    assert_eq!(found("n2 is away"), [Name::ChangesReverted, Name::NobodyForgotten]);
 }
 
 /// It was cut off while the others were upgraded, and the database was opened without asking for it.
@@ -51,10 +51,10 @@ fn who_writes_with_its_old_release_after_a_cut_is_seen() {
 #[test]
 fn the_late_stop_of_who_is_left_out_is_no_way_forward() {
     for (token_index, broken) in [(100, vec![]), (101, vec![Name::AbortIsFinal])] {
-        let mut night = Night::new();
-        let stop = night.step(Direction::Forward, ActionKind::StopService);
-        night.look(&[], &[], &[Wish::Abort]);
-        night.tell(1_000, None, "aborted by ola: as ordered");
+        let mut scenario = Scenario::new();
+        let stop = scenario.step(Direction::Forward, ActionKind::StopService);
+        scenario.look(&[], &[], &[Wish::Abort]);
+        scenario.tell(1_000, None, "aborted by ola: as ordered");
         let by = EffectId {
             rollout: RolloutId(100),
             step: stop.id,
@@ -64,7 +64,7 @@ fn the_late_stop_of_who_is_left_out_is_no_way_forward() {
             target: stop.target.clone(),
         };
         let begun = Line { at: 9_000, site: Some(member("n1")), by: Some(by), fact: Fact::Begun };
-        night.look(&[], &[begun], &[]);
-        assert_eq!(night.broken(), broken);
+        scenario.look(&[], &[begun], &[]);
+        assert_eq!(scenario.broken(), broken);
     }
 }

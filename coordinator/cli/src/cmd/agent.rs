@@ -1,6 +1,6 @@
 //! `lockkeeper agent run`, and `agent guard`, which stands before the application's own start.
 
-use super::{Scene, home, removable, restart};
+use super::{Context, home, removable, restart};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use clap::Subcommand;
-use lockkeeper_core::guard::{Reason, Verdict, guard};
+use lockkeeper_core::guard::{GuardVerdict, Reason, guard};
 use std::{
     ffi::OsString,
     path::{Path, PathBuf},
@@ -121,7 +121,7 @@ Exit codes: those of CMD once it runs; without CMD 0 may start; 3 refused; 1 age
 Example:
   lockkeeper agent guard -- /opt/app/bin/serve --port 8080";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Command::Run { config } => {
             node::run(&config).await?;
@@ -135,7 +135,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         #[cfg(windows)]
         Command::Install { config, no_firewall } => {
             // Before there is a service that could only fail.
-            let listen = match home::settings(scene, &config)? {
+            let listen = match home::settings(context, &config)? {
                 Ok(settings) => settings.listen,
                 Err(exit) => return Ok(exit),
             };
@@ -175,17 +175,17 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         #[cfg(windows)]
         Command::Service { .. } => Ok(Exit::Usage),
         Command::Guard { config, containers, command } => {
-            let exit = guarded(scene, &config, &command).await?;
+            let exit = guarded(context, &config, &command).await?;
             let Some(data_root) = containers.filter(|_| config.exists()) else { return Ok(exit) };
-            match home::settings(scene, &config)? {
+            match home::settings(context, &config)? {
                 Ok(settings) => {
                     crate::node::containers::enforce(&settings, &data_root, exit == Exit::Done).await
                 }
                 Err(exit) => Ok(exit),
             }
         }
-        Command::Restart(args) => restart::run(scene, args).await,
-        Command::Removable(args) => removable::run(scene, args).await,
+        Command::Restart(args) => restart::run(context, args).await,
+        Command::Removable(args) => removable::run(context, args).await,
         Command::DiscardReleases { store } => lockkeeper_adapters::release::discard_store(&store)
             .map(|()| Exit::Done)
             .map_err(|source| CliError::Write { path: store.into(), source }),
@@ -213,9 +213,9 @@ impl Args {
     pub fn serve(self) -> std::process::ExitCode {
         let Command::Service { config, guard, idle } = self.command else { return Exit::Usage.into() };
         let role = match (guard, idle) {
-            (true, _) => node::service::Role::Guard,
-            (_, true) => node::service::Role::Idle,
-            _ => node::service::Role::Agent,
+            (true, _) => node::service::ServiceRole::Guard,
+            (_, true) => node::service::ServiceRole::Idle,
+            _ => node::service::ServiceRole::Agent,
         };
         match node::service::run(role, config) {
             Ok(()) => Exit::Done.into(),
@@ -227,7 +227,7 @@ impl Args {
     }
 }
 
-async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<Exit, CliError> {
+async fn guarded(context: &Context, config: &Path, command: &[OsString]) -> Result<Exit, CliError> {
     let unit = guarded_unit().filter(|_| command.is_empty());
     if let Some(unit) = &unit {
         match Systemd::default().wait_for_turn(unit).await {
@@ -246,7 +246,7 @@ async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<E
     let look = if lockkeeper_adapters::spawn::is_in_sandbox() {
         Look::nobody("this is the sandbox of a trial".to_owned())
     } else if config.exists() {
-        match home::settings(scene, config)? {
+        match home::settings(context, config)? {
             Ok(settings) => look(&settings).await,
             // Where the data is, and so what is known, cannot be told.
             Err(exit) => {
@@ -289,22 +289,22 @@ fn become_program(program: &OsString, arguments: &[OsString]) -> std::io::Result
 }
 
 /// On stderr or in the journal: the application's own output stays its own.
-fn say(verdict: Verdict, details: &[String], only_asked: bool, tell: impl Fn(&str)) {
+fn say(verdict: GuardVerdict, details: &[String], only_asked: bool, tell: impl Fn(&str)) {
     let reason = verdict.reason();
     let details: String = details.iter().map(|line| format!("\n  {line}")).collect();
     let (code, text) = (reason.code(), reason.text());
     match verdict {
         // Every start of a healthy member would say the same.
-        Verdict::Allow(Reason::Committed) if !only_asked => {}
-        Verdict::Allow(_) => tell(&format!("note[{code}] the application may start: {text}{details}")),
-        Verdict::Warn(_) => {
+        GuardVerdict::Allow(Reason::Committed) if !only_asked => {}
+        GuardVerdict::Allow(_) => tell(&format!("note[{code}] the application may start: {text}{details}")),
+        GuardVerdict::Warn(_) => {
             tell(&format!("warning[{code}] the application may start, but check this: {text}{details}"))
         }
-        Verdict::Refuse(Reason::Identity) => tell(&format!(
+        GuardVerdict::Refuse(Reason::Identity) => tell(&format!(
             "refused[{code}] the application is not started: {text}{details}\n\
              what to do:  lockkeeper explain {code}"
         )),
-        Verdict::Refuse(_) => tell(&format!(
+        GuardVerdict::Refuse(_) => tell(&format!(
             "refused[{code}] the application is not started: {text}{details}\nwhat to do:  lockkeeper explain \
              {code}\nemergency:   lockkeeper emergency show\n             lockkeeper emergency guard-open \
              --reason …   start it on this host anyway"

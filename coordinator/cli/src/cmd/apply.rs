@@ -1,13 +1,13 @@
 //! `lockkeeper apply`.
 
-use super::{Scene, follow, plan, reply};
+use super::{Context, follow, plan, reply};
 use crate::{connect::Session, error::CliError, exit::Exit, out, progress};
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
     time::LogTime,
 };
 use lockkeeper_proto::{
-    client::operator::{Answer, OperatorClient},
+    client::operator::{ChangeAnswer, OperatorClient},
     pb::OperatorApplyRequest,
 };
 use std::path::PathBuf;
@@ -57,12 +57,12 @@ Example:
 const ANYWAY: &str = "--anyway: skipping the preflight checks. They still run, and can block the rollout, if it waits more \
              than ten minutes before its outage";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let (plan, text) = match plan::read(scene, &args.file)? {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let (plan, text) = match plan::read(context, &args.file)? {
         Ok(read) => read,
         Err(exit) => return Ok(exit),
     };
-    let session = scene.session()?;
+    let session = context.session()?;
     if !args.yes {
         out::confirm(&format!("{}\nContinue?", plan.question()))?;
     }
@@ -70,13 +70,13 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         out::say(if args.anyway { ANYWAY } else { "running the preflight checks" });
     }
     let (rollout, index) =
-        match start(scene, &session, &text, args.anyway, &args.skip, None, Duration::ZERO).await? {
+        match start(context, &session, &text, args.anyway, &args.skip, None, Duration::ZERO).await? {
             Ok(started) => started,
             Err(exit) => return Ok(exit),
         };
     if args.follow {
-        let format = if args.json { follow::Format::Json } else { follow::Format::for_reader(scene) };
-        return follow::follow(scene, &session, rollout, index, format).await;
+        let format = if args.json { follow::Format::Json } else { follow::Format::for_reader(context) };
+        return follow::follow(context, &session, rollout, index, format).await;
     }
     if args.json {
         let accepted = serde_json::json!({ "rollout": rollout.0, "index": index.0, "plan": plan.hash.0 });
@@ -91,7 +91,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 /// Starts the plan with this text, `anyway` also if something would stop it. Answers the rollout and the entry it began with, or
 /// how the command ends. Checks that are still running are asked again for up to `patience`.
 pub async fn start(
-    scene: &Scene,
+    context: &Context,
     session: &Session,
     text: &str,
     anyway: bool,
@@ -112,7 +112,7 @@ pub async fn start(
         match progress::during("checking and starting the plan", session.change("apply the plan", apply))
             .await?
         {
-            Answer::Faults(text) if is_only_slow(&text) && began.elapsed() < patience => {
+            ChangeAnswer::Faults(text) if is_only_slow(&text) && began.elapsed() < patience => {
                 out::say("waiting: a host is still running its checks");
             }
             answer => break answer,
@@ -121,7 +121,7 @@ pub async fn start(
     // The rollout is named after the entry that started it, so a missing name is that entry.
     let named =
         |applied: reply::Applied| (applied.rollout.unwrap_or(RolloutId(applied.index.0)), applied.index);
-    Ok(reply::applied(scene, answer, Exit::Rejected).map(named))
+    Ok(reply::applied(context, answer, Exit::Rejected).map(named))
 }
 
 /// A refusal names the code of each finding after `--skip`.

@@ -1,6 +1,6 @@
 //! `lockkeeper approve`.
 
-use super::{Scene, pending, plan, reply};
+use super::{Context, pending, plan, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{identity::Role, plan::Plan};
 use lockkeeper_proto::client::operator::OperatorClient;
@@ -39,10 +39,10 @@ Example:
   lockkeeper plan show upgrade.plan
   lockkeeper --context library approve upgrade.plan --as approver --reference CHG-4711";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let read = match &args.file {
-        Some(file) => plan::read(scene, file)?,
-        None => waiting(scene, args.plan.as_deref()).await?,
+        Some(file) => plan::read(context, file)?,
+        None => waiting(context, args.plan.as_deref()).await?,
     };
     let (plan, text) = match read {
         Ok(read) => read,
@@ -52,7 +52,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let approve = async |client: OperatorClient| {
         client.approve(id.clone(), text.clone(), args.role.to_string(), args.reference.clone()).await
     };
-    match reply::applied(scene, scene.session()?.change("approve the plan", approve).await?, Exit::Rejected) {
+    match reply::applied(
+        context,
+        context.session()?.change("approve the plan", approve).await?,
+        Exit::Rejected,
+    ) {
         Ok(_) => {
             let next = match &args.file {
                 Some(file) => format!("next: lockkeeper apply {} --follow", file.display()),
@@ -73,8 +77,8 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// The submitted plan, once the approver has seen and confirmed it or has named its id.
-async fn waiting(scene: &Scene, id: Option<&str>) -> Result<Result<(Plan, String), Exit>, CliError> {
-    let Some(waiting) = pending::open(&scene.session()?).await? else {
+async fn waiting(context: &Context, id: Option<&str>) -> Result<Result<(Plan, String), Exit>, CliError> {
+    let Some(waiting) = pending::open(&context.session()?).await? else {
         out::say("no plan is waiting for approval; `lockkeeper upgrade --to VERSION` submits one");
         return Ok(Err(Exit::Rejected));
     };
@@ -87,9 +91,9 @@ async fn waiting(scene: &Scene, id: Option<&str>) -> Result<Result<(Plan, String
             return Ok(Err(Exit::Rejected));
         }
         None => {
-            pending::show(scene, &waiting, &plan)?;
+            pending::show(context, &waiting, &plan)?;
             if out::require_terminal().is_err() {
-                let command = scene.place.command(&format!("approve --plan {}", plan.hash.0));
+                let command = context.place.command(&format!("approve --plan {}", plan.hash.0));
                 out::say(&format!("nothing was approved; without a terminal, run: {command}"));
                 return Ok(Err(Exit::Usage));
             }

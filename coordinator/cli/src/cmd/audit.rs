@@ -1,8 +1,8 @@
 //! `lockkeeper audit show` and `audit verify`.
 
-use super::Scene;
+use super::Context;
 use crate::{
-    args::Reading,
+    args::ViewOptions,
     error::CliError,
     exit::Exit,
     files::{Existing, read_text, write_text},
@@ -45,7 +45,7 @@ enum Command {
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
-        reading: Reading,
+        reading: ViewOptions,
         /// Only entries younger than this (90s, 30min, 2h), or from this entry number on.
         #[arg(long, value_name = "AGE|NUMBER", conflicts_with = "output")]
         since: Option<Since>,
@@ -70,7 +70,7 @@ enum Command {
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
         #[command(flatten)]
-        reading: Reading,
+        reading: ViewOptions,
     },
 }
 
@@ -124,10 +124,10 @@ struct Report {
     head: AuditHead,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Command::Show { reading, since, output, force } => {
-            let (text, view) = ask(scene, reading).await?;
+            let (text, view) = ask(context, reading).await?;
             match output {
                 Some(path) => save(&path, &view, if force { Existing::Replace } else { Existing::Keep }),
                 None => show(&text, view, since, reading.json),
@@ -135,7 +135,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         Command::Verify { file, data, reading } => {
             let report = match (file, data) {
-                (None, None) => of_agent(&ask(scene, reading).await?.1)?,
+                (None, None) => of_agent(&ask(context, reading).await?.1)?,
                 (None, Some(data)) => of_data(&data, None)?,
                 (Some(file), None) => of_file(&file)?,
                 (Some(file), Some(data)) => {
@@ -149,8 +149,8 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
 }
 
-async fn ask(scene: &Scene, reading: Reading) -> Result<(String, AuditView), CliError> {
-    let text = scene.session()?.view(ViewKind::Audit, reading.linearizable).await?;
+async fn ask(context: &Context, reading: ViewOptions) -> Result<(String, AuditView), CliError> {
+    let text = context.session()?.view(ViewKind::Audit, reading.linearizable).await?;
     let view = super::parse("audit", &text)?;
     Ok((text, view))
 }

@@ -1,6 +1,6 @@
 //! `lockkeeper backup list` and `lockkeeper backup verify`: the backup sets on this host.
 
-use super::{Scene, parse};
+use super::{Context, parse};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{
     cluster::{DatabaseSpec, read_databases},
@@ -115,15 +115,15 @@ struct ClusterText {
     text: String,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.what {
-        What::List(reading) => list(scene, reading).await,
-        What::Verify { set, reading } => verify(scene, &set, reading).await,
+        What::List(reading) => list(context, reading).await,
+        What::Verify { set, reading } => verify(context, &set, reading).await,
     }
 }
 
-async fn list(scene: &Scene, reading: Reading) -> Result<Exit, CliError> {
-    let (directories, databases) = places(scene, reading.directory).await?;
+async fn list(context: &Context, reading: Reading) -> Result<Exit, CliError> {
+    let (directories, databases) = places(context, reading.directory).await?;
     let mut shown = Vec::new();
     for directory in directories {
         for set in BackupSet::all(&directory).map_err(refused)? {
@@ -146,8 +146,8 @@ async fn list(scene: &Scene, reading: Reading) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-async fn verify(scene: &Scene, name: &str, reading: Reading) -> Result<Exit, CliError> {
-    let (directories, databases) = places(scene, reading.directory).await?;
+async fn verify(context: &Context, name: &str, reading: Reading) -> Result<Exit, CliError> {
+    let (directories, databases) = places(context, reading.directory).await?;
     for directory in directories {
         if let Some(shown) = trial_dumps(&directory, &databases).find(|dump| dump.set == name) {
             out::data(&if reading.json { json(&shown) } else { line(&shown) })?;
@@ -289,8 +289,8 @@ fn line(set: &Shown) -> String {
 }
 
 /// The given directories, or those of the cluster file in force; and its databases. With given ones, no agent is needed.
-async fn places(scene: &Scene, given: Vec<PathBuf>) -> Result<(BTreeSet<PathBuf>, Databases), CliError> {
-    let databases = databases(scene).await;
+async fn places(context: &Context, given: Vec<PathBuf>) -> Result<(BTreeSet<PathBuf>, Databases), CliError> {
+    let databases = databases(context).await;
     if !given.is_empty() {
         return Ok((given.into_iter().collect(), databases.unwrap_or_default()));
     }
@@ -299,8 +299,8 @@ async fn places(scene: &Scene, given: Vec<PathBuf>) -> Result<(BTreeSet<PathBuf>
     Ok((named.collect(), databases))
 }
 
-async fn databases(scene: &Scene) -> Result<Databases, CliError> {
-    let json = scene.session()?.view(ViewKind::Cluster, false).await?;
+async fn databases(context: &Context) -> Result<Databases, CliError> {
+    let json = context.session()?.view(ViewKind::Cluster, false).await?;
     let cluster: ClusterText = parse("the cluster file", &json)?;
     read_databases("cluster.toml", &cluster.text)
         .map_err(|report| CliError::BadAnswer { what: "the cluster file", reason: report.text() })

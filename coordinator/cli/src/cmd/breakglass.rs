@@ -1,11 +1,11 @@
 //! `lockkeeper emergency show` and `guard-open`: from one data directory, without agent, network and quorum.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     error::CliError,
     exit::Exit,
     node::guard::{opening, write_opening},
-    offline::{self, Source},
+    offline::{self, StateSource},
     out,
     render::{breakglass, moment::Moment},
 };
@@ -17,7 +17,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, RolloutId, StepId, Token},
     plan::{Action, Plan},
     time::Millis,
-    view::breakglass::{Hands, Known, Sheet},
+    view::breakglass::{Hands, KnownLog, Sheet},
 };
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -108,7 +108,7 @@ Example:
 /// `emergency show --json`.
 #[derive(Debug, Serialize)]
 struct Shown<'a> {
-    source: &'a Source,
+    source: &'a StateSource,
     #[serde(flatten)]
     sheet: &'a Sheet,
     /// The last time a person opened this host's boot guard.
@@ -122,8 +122,8 @@ impl Hands for ByHand {
         by_hand::act(plan, action, captured)
     }
 
-    fn holder_out(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String> {
-        by_hand::holder_out(plan, database, token)
+    fn lock_out_migration(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String> {
+        by_hand::lock_out_migration(plan, database, token)
     }
 
     fn stop_unit(&self, rollout: RolloutId, step: StepId) -> Vec<String> {
@@ -138,24 +138,24 @@ impl Hands for ByHand {
 impl Data {
     /// The directory: as given, else as the settings say, else the usual one. The exit code after faults of the
     /// settings were said.
-    pub fn directory(&self, scene: &Scene) -> Result<Result<PathBuf, Exit>, CliError> {
+    pub fn directory(&self, context: &Context) -> Result<Result<PathBuf, Exit>, CliError> {
         if let Some(data) = &self.data {
             return Ok(Ok(data.clone()));
         }
         if !self.config.exists() && self.config == Path::new(CONFIG) {
             return Ok(Ok(PathBuf::from(lockkeeper_agent::settings::DATA)));
         }
-        Ok(home::settings(scene, &self.config)?.map(|settings| settings.data))
+        Ok(home::settings(context, &self.config)?.map(|settings| settings.data))
     }
 }
 
-pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Show { data, json } => match data.directory(scene)? {
+        Command::Show { data, json } => match data.directory(context)? {
             Ok(data) => show(&data, json),
             Err(exit) => Ok(exit),
         },
-        Command::GuardOpen { data, reason, time, by } => match data.directory(scene)? {
+        Command::GuardOpen { data, reason, time, by } => match data.directory(context)? {
             Ok(data) => guard_open(&data, reason, time, by.as_deref()),
             Err(exit) => Ok(exit),
         },
@@ -192,7 +192,7 @@ fn who(by: Option<&str>) -> String {
 fn show(data: &Path, json: bool) -> Result<Exit, CliError> {
     let left = offline::read(data)?;
     let opening = opening(data);
-    let known = Known { committed: &left.committed, last: &left.last };
+    let known = KnownLog { committed: &left.committed, last: &left.last };
     let sheet = lockkeeper_core::view::breakglass::breakglass(known, &ByHand);
     if json {
         let shown = Shown { source: &left.source, sheet: &sheet, guard: opening.as_ref() };

@@ -1,6 +1,6 @@
 //! `lockkeeper manual`: what a step wants of a person on this host, and that person's answer.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     dialog::{self, Dialog},
     error::CliError,
@@ -73,8 +73,8 @@ fn word(text: &str) -> Result<String, &'static str> {
     is_word.then(|| text.to_lowercase()).ok_or("up to 100 letters, digits and -.+_ are allowed")
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let dialog = match home::data(scene, &args.config)? {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let dialog = match home::data(context, &args.config)? {
         Ok(data) => Dialog::at(&data),
         Err(exit) => return Ok(exit),
     };

@@ -1,8 +1,8 @@
 //! `lockkeeper ca rotate`, `ca show` and `ca finish`: the roll-over of the group's authority.
 
-use super::{Scene, member, parse, reply, show};
+use super::{Context, member, parse, reply, show};
 use crate::{
-    args::Reading,
+    args::ViewOptions,
     error::CliError,
     exit::Exit,
     out,
@@ -43,7 +43,7 @@ enum Command {
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
-        reading: Reading,
+        reading: ViewOptions,
     },
     /// End the overlap now: the old root is dropped, and operators' certificates under it become invalid.
     #[command(after_long_help = FINISH_HELP)]
@@ -83,15 +83,15 @@ struct Named {
     cluster_id: String,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Rotate { ca_out, old_root } => rotate(scene, &ca_out, old_root.as_deref()).await,
+        Command::Rotate { ca_out, old_root } => rotate(context, &ca_out, old_root.as_deref()).await,
         Command::Show { reading } => {
-            let json = scene.session()?.view(ViewKind::Trust, reading.linearizable).await?;
+            let json = context.session()?.view(ViewKind::Trust, reading.linearizable).await?;
             show("the authority", &json, reading.json, trust::authority)
         }
         Command::Finish => {
-            let done = member::change(scene, "end the rotation", TrustChange::CaFinish, "", "").await?;
+            let done = member::change(context, "end the rotation", TrustChange::CaFinish, "", "").await?;
             if done == Exit::Done {
                 out::say("the old root is dropped; certificates of the old authority are now invalid");
             }
@@ -100,11 +100,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
 }
 
-async fn rotate(scene: &Scene, ca_out: &Path, old_root: Option<&Path>) -> Result<Exit, CliError> {
+async fn rotate(context: &Context, ca_out: &Path, old_root: Option<&Path>) -> Result<Exit, CliError> {
     if ca_out.exists() {
         return Err(CliError::Exists { path: ca_out.to_owned() });
     }
-    let session = scene.session()?;
+    let session = context.session()?;
     let named: Named = parse("the authority", &session.view(ViewKind::Trust, false).await?)?;
     let cluster = ClusterId(named.cluster_id);
     let now = LogTime(Moment::system().now);
@@ -123,12 +123,12 @@ async fn rotate(scene: &Scene, ca_out: &Path, old_root: Option<&Path>) -> Result
     };
     // The file stays on an error: it may have been committed all the same.
     let answer = session.change("introduce the new authority", call).await?;
-    if let Err(exit) = reply::applied(scene, answer, Exit::Error) {
+    if let Err(exit) = reply::applied(context, answer, Exit::Error) {
         // Of no use to anybody; whoever looks for the group's root must not find it.
         std::fs::remove_file(ca_out).map_err(|source| CliError::Write { path: ca_out.to_owned(), source })?;
         return Ok(exit);
     }
-    scene.place.trust(root.certificate())?;
+    context.place.trust(root.certificate())?;
     out::data(&root.digest().to_string())?;
     out::say(&format!("new root key {}: move it off this machine", ca_out.display()));
     if old_root.is_none() {

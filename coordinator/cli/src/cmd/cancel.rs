@@ -1,6 +1,6 @@
 //! `lockkeeper cancel`.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_proto::client::operator::OperatorClient;
 
@@ -27,11 +27,11 @@ Exit codes: 0 the step is being stopped; 1 error; 4 rejected (LK3043: it is not 
 Example:
   lockkeeper cancel 16 --reason 'no progress for an hour'";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let ask = async |client: OperatorClient| client.cancel(id.clone(), args.step, args.reason.clone()).await;
     if let Err(exit) =
-        reply::applied(scene, scene.session()?.change("cancel the step", ask).await?, Exit::Error)
+        reply::applied(context, context.session()?.change("cancel the step", ask).await?, Exit::Error)
     {
         return Ok(exit);
     }

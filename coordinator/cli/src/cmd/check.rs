@@ -1,6 +1,6 @@
 //! `lockkeeper check`.
 
-use super::Scene;
+use super::Context;
 use crate::{connect::Session, error::CliError, exit::Exit, out, render};
 use lockkeeper_core::preflight::{self, Finding};
 use lockkeeper_proto::client::operator::{self, OperatorClient};
@@ -38,22 +38,22 @@ Example:
 
 /// The JSON of a check.
 #[derive(serde::Deserialize)]
-pub struct Checked {
+pub struct CheckOutput {
     /// Every result, passed checks included.
     pub findings: Vec<Finding>,
     to: Option<String>,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let checked = ask(&scene.session()?, args.to.clone()).await?;
-    if args.to.is_some() && super::parse::<Checked>("the check", &checked.json)?.to.is_none() {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let checked = ask(&context.session()?, args.to.clone()).await?;
+    if args.to.is_some() && super::parse::<CheckOutput>("the check", &checked.json)?.to.is_none() {
         out::say("this agent is older than 0.3.0 and does not know --to; update it, or leave --to out");
         return Ok(Exit::Error);
     }
     if args.json {
         out::data(&render::json::pretty(&checked.json))?;
     } else if args.all {
-        let Checked { mut findings, .. } = super::parse_visible("the check", &checked.json)?;
+        let CheckOutput { mut findings, .. } = super::parse_visible("the check", &checked.json)?;
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
         out::view(&preflight::text(&findings))?;
     } else {
@@ -67,7 +67,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// Runs the checks of the upgrade to a version, or of any next one.
-pub async fn ask(session: &Session, to: Option<String>) -> Result<operator::Checked, CliError> {
+pub async fn ask(session: &Session, to: Option<String>) -> Result<operator::CheckAnswer, CliError> {
     let look = async |client: OperatorClient| client.check(to.clone().unwrap_or_default()).await;
     session.look("check the cluster", look).await
 }

@@ -1,8 +1,8 @@
 //! `lockkeeper cluster check`, `apply`, `show` and `schema`.
 
-use super::{Scene, parse, reply};
+use super::{Context, parse, reply};
 use crate::{
-    args::Reading,
+    args::ViewOptions,
     connect::Session,
     error::CliError,
     exit::Exit,
@@ -18,7 +18,7 @@ use lockkeeper_core::{
     rollout::{Rejection, Reply, rollback::RollbackNeeds},
     view::Stamp,
 };
-use lockkeeper_proto::client::operator::{Answer, OperatorClient, ViewKind};
+use lockkeeper_proto::client::operator::{ChangeAnswer, OperatorClient, ViewKind};
 use serde::Deserialize;
 use std::path::PathBuf;
 
@@ -59,7 +59,7 @@ enum Command {
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
-        reading: Reading,
+        reading: ViewOptions,
     },
     /// Print a JSON Schema of the cluster file, for editors.
     ///
@@ -134,11 +134,11 @@ struct Checked {
     outcome: Result<(ClusterSpec, Report), Report>,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Check { file, json } => check(scene, &file, json),
-        Command::Apply { file, yes } => apply(scene, &file, yes).await,
-        Command::Show { reading } => show(scene, reading).await,
+        Command::Check { file, json } => check(context, &file, json),
+        Command::Apply { file, yes } => apply(context, &file, yes).await,
+        Command::Show { reading } => show(context, reading).await,
         Command::Schema => {
             out::data(SCHEMA)?;
             Ok(Exit::Done)
@@ -159,7 +159,7 @@ fn read(file: &ClusterFile) -> Result<Checked, CliError> {
     Ok(Checked { name, text, profile, outcome })
 }
 
-fn check(scene: &Scene, file: &ClusterFile, as_json: bool) -> Result<Exit, CliError> {
+fn check(context: &Context, file: &ClusterFile, as_json: bool) -> Result<Exit, CliError> {
     let checked = read(file)?;
     let (exit, report) = match &checked.outcome {
         Ok((_, report)) if report.warnings() == 0 => (Exit::Done, report),
@@ -171,22 +171,22 @@ fn check(scene: &Scene, file: &ClusterFile, as_json: bool) -> Result<Exit, CliEr
             .map_err(|error| CliError::BadAnswer { what: "cluster check", reason: error.to_string() })?;
         out::data(&json::pretty(&faults))?;
     } else {
-        out::say(&faults::text(report, scene.style));
+        out::say(&faults::text(report, context.style));
     }
     Ok(exit)
 }
 
-async fn apply(scene: &Scene, file: &ClusterFile, yes: bool) -> Result<Exit, CliError> {
+async fn apply(context: &Context, file: &ClusterFile, yes: bool) -> Result<Exit, CliError> {
     let checked = read(file)?;
     let spec = match checked.outcome {
         Ok((spec, report)) => {
             if !report.faults.is_empty() {
-                out::say(&faults::text(&report, scene.style));
+                out::say(&faults::text(&report, context.style));
             }
             spec
         }
         Err(report) => {
-            out::say(&faults::text(&report, scene.style));
+            out::say(&faults::text(&report, context.style));
             return Ok(Exit::Error);
         }
     };
@@ -195,7 +195,7 @@ async fn apply(scene: &Scene, file: &ClusterFile, yes: bool) -> Result<Exit, Cli
         let (name, text) = (checked.name.clone(), checked.text.clone());
         client.cluster_apply(id.clone(), name, text, checked.profile.clone()).await
     };
-    let session = scene.session()?;
+    let session = context.session()?;
     let current = current(&session).await;
     if let Some(needs) = current.as_ref().and_then(|current| current.rollback_needs.as_ref()) {
         warn_of_lost_rollback(needs, &spec, yes)?;
@@ -207,9 +207,9 @@ async fn apply(scene: &Scene, file: &ClusterFile, yes: bool) -> Result<Exit, Cli
         // A rollout refuses every file, also one that changes nothing.
         (
             Some(version),
-            Answer::Reply(Reply::Applied { .. } | Reply::Rejected(Rejection::DuringRollout(_))),
+            ChangeAnswer::Reply(Reply::Applied { .. } | Reply::Rejected(Rejection::DuringRollout(_))),
         ) => out::say(&format!("{} is unchanged; version {version} stays", checked.name)),
-        (_, answer) => match reply::applied(scene, answer, Exit::Error) {
+        (_, answer) => match reply::applied(context, answer, Exit::Error) {
             Ok(applied) => {
                 let agents = spec.members.len() + spec.witnesses.len();
                 out::say(&format!("{} applied for {agents} agents, log {}", checked.name, applied.index));
@@ -218,7 +218,7 @@ async fn apply(scene: &Scene, file: &ClusterFile, yes: bool) -> Result<Exit, Cli
         },
     }
     let addresses = spec.members.values().chain(spec.witnesses.values()).map(|m| m.address.clone());
-    match scene.place.remember(addresses) {
+    match context.place.remember(addresses) {
         Ok(true) => out::say("their addresses were added to your context"),
         Ok(false) => {}
         // The cluster file is in force all the same.
@@ -243,8 +243,8 @@ fn warn_of_lost_rollback(needs: &RollbackNeeds, spec: &ClusterSpec, yes: bool) -
     if yes || out::require_terminal().is_err() { Ok(()) } else { out::confirm("Apply it anyway?") }
 }
 
-async fn show(scene: &Scene, reading: Reading) -> Result<Exit, CliError> {
-    let view = scene.session()?.view(ViewKind::Cluster, reading.linearizable).await?;
+async fn show(context: &Context, reading: ViewOptions) -> Result<Exit, CliError> {
+    let view = context.session()?.view(ViewKind::Cluster, reading.linearizable).await?;
     if reading.json {
         out::data(&json::pretty(&view))?;
         return Ok(Exit::Done);

@@ -1,6 +1,6 @@
 //! `lockkeeper console`.
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -39,10 +39,10 @@ Example:
   lockkeeper console
   lockkeeper console --role viewer --valid 7d";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let role = args.role.map(|role| role.to_string()).unwrap_or_default();
     let ask = async |client: OperatorClient| client.console(role.clone(), args.valid.unwrap_or(0)).await;
-    let pass = scene.session()?.change("make a link to the console", ask).await?;
+    let pass = context.session()?.change("make a link to the console", ask).await?;
     // Browsers do not send a fragment, so the pass stays out of a proxy's access log.
     let public =
         (!pass.public_url.is_empty()).then(|| format!("{}?open#pass={}", pass.public_url, pass.pass));

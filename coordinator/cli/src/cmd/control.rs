@@ -1,12 +1,12 @@
 //! `lockkeeper pause`, `resume`, `abort` and `retry`: what people decide while a rollout is active.
 
-use super::{Scene, reply, status};
+use super::{Context, reply, status};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{
     rollout::{Rejection, Reply},
     view::{StatusView, StepState},
 };
-use lockkeeper_proto::client::operator::{Answer, Control, OperatorClient};
+use lockkeeper_proto::client::operator::{ChangeAnswer, Control, OperatorClient};
 
 /// Pause the rollout after the running steps.
 ///
@@ -76,23 +76,23 @@ Example:
   lockkeeper retry && lockkeeper status --watch
   lockkeeper retry 8";
 
-pub async fn pause(scene: &Scene, args: PauseArgs) -> Result<Exit, CliError> {
+pub async fn pause(context: &Context, args: PauseArgs) -> Result<Exit, CliError> {
     let said = "paused; running steps will finish. Continue with: lockkeeper resume";
-    control(scene, Control::Pause, "pause the rollout", args.reason, said).await
+    control(context, Control::Pause, "pause the rollout", args.reason, said).await
 }
 
-pub async fn resume(scene: &Scene, _: ResumeArgs) -> Result<Exit, CliError> {
+pub async fn resume(context: &Context, _: ResumeArgs) -> Result<Exit, CliError> {
     let said = "resumed; follow with: lockkeeper status --watch";
-    control(scene, Control::Resume, "resume the rollout", String::new(), said).await
+    control(context, Control::Resume, "resume the rollout", String::new(), said).await
 }
 
-pub async fn abort(scene: &Scene, args: AbortArgs) -> Result<Exit, CliError> {
+pub async fn abort(context: &Context, args: AbortArgs) -> Result<Exit, CliError> {
     let said = "reverting its changes; follow with: lockkeeper status --watch";
-    control(scene, Control::Abort, "abort the rollout", args.reason, said).await
+    control(context, Control::Abort, "abort the rollout", args.reason, said).await
 }
 
-pub async fn retry(scene: &Scene, args: RetryArgs) -> Result<Exit, CliError> {
-    let session = scene.session()?;
+pub async fn retry(context: &Context, args: RetryArgs) -> Result<Exit, CliError> {
+    let session = context.session()?;
     let steps = match args.step {
         Some(step) => vec![step],
         None => failed(&status::freshest(&session).await?),
@@ -109,11 +109,11 @@ pub async fn retry(scene: &Scene, args: RetryArgs) -> Result<Exit, CliError> {
         // Steps of one grant are tried again together: the others have not failed any more.
         if args.step.is_none()
             && !again.is_empty()
-            && matches!(&answer, Answer::Reply(Reply::Rejected(Rejection::NotFailed(_))))
+            && matches!(&answer, ChangeAnswer::Reply(Reply::Rejected(Rejection::NotFailed(_))))
         {
             continue;
         }
-        match reply::applied(scene, answer, Exit::Error) {
+        match reply::applied(context, answer, Exit::Error) {
             Ok(_) => again.push(step),
             Err(exit) => refused = Some(exit),
         }
@@ -145,7 +145,7 @@ fn named(steps: &[u32]) -> String {
 }
 
 async fn control(
-    scene: &Scene,
+    context: &Context,
     what: Control,
     doing: &'static str,
     reason: String,
@@ -153,7 +153,7 @@ async fn control(
 ) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let call = async |client: OperatorClient| client.control(id.clone(), what, reason.clone()).await;
-    match reply::applied(scene, scene.session()?.change(doing, call).await?, Exit::Error) {
+    match reply::applied(context, context.session()?.change(doing, call).await?, Exit::Error) {
         Ok(applied) => {
             let rollout = applied.rollout.map(|r| format!("rollout {r}: ")).unwrap_or_default();
             out::say(&format!("{rollout}{said}"));

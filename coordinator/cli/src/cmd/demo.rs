@@ -2,7 +2,7 @@
 
 mod teller;
 
-use super::Scene;
+use super::Context;
 use crate::{
     connect::{self, Where},
     error::CliError,
@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use lockkeeper_demo::{
     fault::FaultKind,
     run::{self, DemoOptions, Interrupted},
-    session::Session,
+    session::DemoSession,
 };
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use std::path::{Path, PathBuf};
@@ -51,8 +51,8 @@ Example:
   lockkeeper demo
   lockkeeper demo --fault kill-leader --keep /tmp/demo && python3 tests/oracle/demo.py --keep /tmp/demo";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let say = if args.json { Teller::silent() } else { Teller::aloud(scene.style.terminal) };
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let say = if args.json { Teller::silent() } else { Teller::aloud(context.style.terminal) };
     let wish = DemoOptions { members: args.members, fault: args.fault, keep: args.keep };
     let finished = match run::run(&wish, open, &say).await {
         Ok(finished) => finished,
@@ -79,13 +79,13 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// As for any other command with this context.
-fn open(context: &Path) -> anyhow::Result<Box<dyn Session>> {
+fn open(context: &Path) -> anyhow::Result<Box<dyn DemoSession>> {
     let place = Where { context: Some(context.display().to_string()), socket: None, contexts: None };
     Ok(Box::new(place.session()?))
 }
 
 #[async_trait(?Send)]
-impl Session for connect::Session {
+impl DemoSession for connect::Session {
     fn agents(&self) -> Vec<OperatorClient> {
         self.ways().iter().map(|way| way.client.clone()).collect()
     }

@@ -1,6 +1,6 @@
 //! `lockkeeper doctor`.
 
-use super::{Scene, breakglass::Data, parse_visible};
+use super::{Context, breakglass::Data, parse_visible};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -11,7 +11,7 @@ use lockkeeper_adapters::facts::machine;
 use lockkeeper_core::{ids::LogIndex, time::LogTime, view::Stamp};
 use lockkeeper_core::{
     preflight::Looks,
-    preflight::doctor::{DoctorView, Seen, diagnose, machine as of_machine},
+    preflight::doctor::{DoctorFacts, DoctorView, diagnose, machine as of_machine},
     preflight::{Finding, FindingVerdict},
 };
 use lockkeeper_proto::client::operator::ViewKind;
@@ -44,15 +44,15 @@ Example:
   lockkeeper doctor
   lockkeeper doctor --json | jq '.findings[] | select(.verdict == \"blocked\")'";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let asked = async { scene.session()?.view(ViewKind::Doctor, false).await };
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let asked = async { context.session()?.view(ViewKind::Doctor, false).await };
     let json = match asked.await {
         Ok(json) => json,
         // Which cluster is meant must be said; anything else is part of what is wrong.
         Err(error @ (CliError::Ambiguous { .. } | CliError::NoContext { .. } | CliError::NoHome)) => {
             return Err(error);
         }
-        Err(error) => match args.data.directory(scene)? {
+        Err(error) => match args.data.directory(context)? {
             Ok(data) => {
                 let view = alone(&data, &error).await;
                 serde_json::to_string(&view)
@@ -88,7 +88,7 @@ async fn alone(data: &Path, error: &CliError) -> DoctorView {
                 Stamp { source: left.source.node, as_of: left.source.written, ..nobody(left.last.applied) };
             let looks = Looks::new();
             let sightings = BTreeMap::new();
-            diagnose(Seen {
+            diagnose(DoctorFacts {
                 state: &left.last,
                 stamp,
                 voters: &[],

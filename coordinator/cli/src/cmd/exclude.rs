@@ -1,6 +1,6 @@
 //! `lockkeeper exclude` and `lockkeeper include`: going on without a member that cannot come back, and taking it back.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{
     ids::{BalancerName, MemberName},
@@ -83,13 +83,13 @@ Exit codes: 0 included; 1 error; 4 rejected (LK3028: a rollout is active; LK3036
 Example:
   lockkeeper include n3 --reason 'new disk' && lockkeeper plan --to 26.5.0 --adopt -o n3.plan";
 
-pub async fn exclude(scene: &Scene, args: ExcludeArgs) -> Result<Exit, CliError> {
+pub async fn exclude(context: &Context, args: ExcludeArgs) -> Result<Exit, CliError> {
     let id = reply::request_id();
     if let Some(instance) = &args.instance {
-        return without_instance(scene, id, instance, &args.reason).await;
+        return without_instance(context, id, instance, &args.reason).await;
     }
     if let Some(balancer) = &args.balancer {
-        return without_balancer(scene, id, balancer, &args.reason).await;
+        return without_balancer(context, id, balancer, &args.reason).await;
     }
     let member = args.member.as_ref().map(ToString::to_string).unwrap_or_default();
     let address = args.address.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -97,8 +97,8 @@ pub async fn exclude(scene: &Scene, args: ExcludeArgs) -> Result<Exit, CliError>
         let (member, address, reason) = (member.clone(), address.clone(), args.reason.clone());
         client.exclude(id.clone(), member, args.powered_off, address, reason).await
     };
-    let answer = scene.session()?.change("exclude it", call).await?;
-    Ok(match reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("exclude it", call).await?;
+    Ok(match reply::applied(context, answer, Exit::Error) {
         Ok(_) if member.is_empty() => {
             out::say(&format!("sessions from {address} will be terminated during the database lockout"));
             Exit::Done
@@ -120,12 +120,17 @@ pub async fn exclude(scene: &Scene, args: ExcludeArgs) -> Result<Exit, CliError>
     })
 }
 
-async fn without_instance(scene: &Scene, id: String, instance: &str, reason: &str) -> Result<Exit, CliError> {
+async fn without_instance(
+    context: &Context,
+    id: String,
+    instance: &str,
+    reason: &str,
+) -> Result<Exit, CliError> {
     let call = async |client: OperatorClient| {
         client.exclude_instance(id.clone(), instance.to_owned(), reason.to_owned()).await
     };
-    let answer = scene.session()?.change("exclude it", call).await?;
-    if let Err(exit) = reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("exclude it", call).await?;
+    if let Err(exit) = reply::applied(context, answer, Exit::Error) {
         return Ok(exit);
     }
     out::say(&format!(
@@ -135,7 +140,7 @@ async fn without_instance(scene: &Scene, id: String, instance: &str, reason: &st
 }
 
 async fn without_balancer(
-    scene: &Scene,
+    context: &Context,
     id: String,
     balancer: &BalancerName,
     reason: &str,
@@ -143,8 +148,8 @@ async fn without_balancer(
     let call = async |client: OperatorClient| {
         client.exclude_balancer(id.clone(), balancer.to_string(), reason.to_owned()).await
     };
-    let answer = scene.session()?.change("exclude it", call).await?;
-    Ok(match reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("exclude it", call).await?;
+    Ok(match reply::applied(context, answer, Exit::Error) {
         Ok(_) => {
             out::say(&format!(
                 "the rollout continues without {balancer}. Remove it from the cluster file before the next plan; if \
@@ -156,13 +161,13 @@ async fn without_balancer(
     })
 }
 
-pub async fn include(scene: &Scene, args: IncludeArgs) -> Result<Exit, CliError> {
+pub async fn include(context: &Context, args: IncludeArgs) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let call = async |client: OperatorClient| {
         client.include(id.clone(), args.member.to_string(), args.reason.clone()).await
     };
-    let answer = scene.session()?.change("include the member", call).await?;
-    Ok(match reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("include the member", call).await?;
+    Ok(match reply::applied(context, answer, Exit::Error) {
         Ok(_) => {
             out::say(&format!(
                 "{} is included; bring it to the version of the others with: lockkeeper plan --to VERSION --adopt\n\

@@ -1,6 +1,6 @@
 //! `lockkeeper explain`.
 
-use super::{Scene, parse, parse_visible};
+use super::{Context, parse, parse_visible};
 use crate::{error::CliError, exit::Exit, out, pages, render};
 use lockkeeper_core::{
     plan::{Plan, Step},
@@ -71,7 +71,7 @@ impl Page {
     }
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let Some(what) = args.what else {
         let titles = pages::PAGES.iter().map(|(code, text)| {
             let title = text.lines().next().unwrap_or_default().trim_start_matches('#').trim();
@@ -83,7 +83,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     // `3005` may be a step of a large rollout, and is one where there is such a step.
     let page = pages::page(&what);
     match what.parse() {
-        Ok(step) => match (explain_step(scene, step, args.plan, args.json).await, page) {
+        Ok(step) => match (explain_step(context, step, args.plan, args.json).await, page) {
             (Err(_), Some(page)) => show_page(page, args.json),
             (outcome, _) => outcome,
         },
@@ -101,19 +101,19 @@ fn show_page(page: &'static str, as_json: bool) -> Result<Exit, CliError> {
 }
 
 async fn explain_step(
-    scene: &Scene,
+    context: &Context,
     number: u32,
     file: Option<PathBuf>,
     as_json: bool,
 ) -> Result<Exit, CliError> {
     let plan = match &file {
         None => None,
-        Some(path) => match super::plan::read(scene, path)? {
+        Some(path) => match super::plan::read(context, path)? {
             Ok((plan, _)) => Some(plan),
             Err(exit) => return Ok(exit),
         },
     };
-    let view: Option<StatusView> = match (status(scene, as_json).await, &plan) {
+    let view: Option<StatusView> = match (status(context, as_json).await, &plan) {
         (Ok(view), _) => Some(view),
         // The file is enough to say what a step will do.
         (Err(_), Some(_)) => None,
@@ -122,14 +122,14 @@ async fn explain_step(
     let rollout = view.as_ref().and_then(|view| Some((view, view.rollout.as_ref()?)));
     let ours = |rollout: &RolloutView| plan.as_ref().is_none_or(|plan| plan.hash.0 == rollout.plan);
     match (rollout.filter(|(_, rollout)| ours(rollout)), &plan) {
-        (Some((view, rollout)), plan) => explain_done(scene, view, rollout, number, plan.as_ref(), as_json),
+        (Some((view, rollout)), plan) => explain_done(context, view, rollout, number, plan.as_ref(), as_json),
         (None, Some(plan)) => explain_planned(plan, number, as_json),
         (None, None) => Err(CliError::NoRollout),
     }
 }
 
-async fn status(scene: &Scene, as_json: bool) -> Result<StatusView, CliError> {
-    let json = scene.session()?.view(ViewKind::Status, false).await?;
+async fn status(context: &Context, as_json: bool) -> Result<StatusView, CliError> {
+    let json = context.session()?.view(ViewKind::Status, false).await?;
     if as_json { parse("status", &json) } else { parse_visible("status", &json) }
 }
 
@@ -148,7 +148,7 @@ fn explain_planned(plan: &Plan, number: u32, as_json: bool) -> Result<Exit, CliE
 }
 
 fn explain_done(
-    scene: &Scene,
+    context: &Context,
     view: &StatusView,
     rollout: &RolloutView,
     number: u32,
@@ -169,7 +169,7 @@ fn explain_done(
         })?;
     } else {
         let moment = render::moment::Moment::system();
-        out::data(&render::step::text(view, rollout, found, plan, &moment, scene.verbose))?;
+        out::data(&render::step::text(view, rollout, found, plan, &moment, context.verbose))?;
     }
     Ok(Exit::Done)
 }

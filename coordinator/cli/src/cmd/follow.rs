@@ -1,7 +1,7 @@
 //! Follows a rollout to its end, for `apply --follow` and `status --watch`. It only looks: ending it changes nothing.
 
 use super::{
-    Scene, parse_visible,
+    Context, parse_visible,
     status::{floor, freshest_json},
 };
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
     exit::Exit,
     out,
     render::{changes, halt, live::Live, moment::Moment, picture, status, visible},
-    watch::{Update, Watch},
+    watch::{RolloutWatch, Update},
 };
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
@@ -41,23 +41,23 @@ pub enum Format {
 
 impl Format {
     /// Redrawn on a terminal, lines elsewhere.
-    pub fn for_reader(scene: &Scene) -> Self {
-        if scene.style.terminal { Format::Live } else { Format::Lines }
+    pub fn for_reader(context: &Context) -> Self {
+        if context.style.terminal { Format::Live } else { Format::Lines }
     }
 }
 
 /// Follows the active rollout; none is no error.
-pub async fn active(scene: &Scene, session: &Session, format: Format) -> Result<Exit, CliError> {
+pub async fn active(context: &Context, session: &Session, format: Format) -> Result<Exit, CliError> {
     let json = freshest_json(session).await?;
     let first: StatusView = parse_visible("status", &json)?;
     match first.rollout.as_ref().filter(|r| !picture::is_over(r)) {
-        Some(rollout) => follow(scene, session, RolloutId(rollout.id), floor(&first), format).await,
+        Some(rollout) => follow(context, session, RolloutId(rollout.id), floor(&first), format).await,
         None => {
             out::say("no rollout is active");
             if format == Format::Json {
                 out::data(&json)?;
             } else {
-                out::view(&status::text(&first, &Moment::system(), scene.paint(), scene.verbose))?;
+                out::view(&status::text(&first, &Moment::system(), context.paint(), context.verbose))?;
             }
             Ok(Exit::Done)
         }
@@ -66,13 +66,13 @@ pub async fn active(scene: &Scene, session: &Session, format: Format) -> Result<
 
 /// Follows one rollout until it completes, aborts or halts. Views before log index `from` are not believed.
 pub async fn follow(
-    scene: &Scene,
+    context: &Context,
     session: &Session,
     rollout: RolloutId,
     from: LogIndex,
     format: Format,
 ) -> Result<Exit, CliError> {
-    Ok(outcome(scene, session, (rollout, from), format, Until::End).await?.0)
+    Ok(outcome(context, session, (rollout, from), format, Until::End).await?.0)
 }
 
 /// How long a rollout is followed.
@@ -86,13 +86,13 @@ pub enum Until {
 
 /// Like [`follow`], and also returns the status as it was last seen, unless Ctrl-C ended the watching.
 pub async fn outcome(
-    scene: &Scene,
+    context: &Context,
     session: &Session,
     (rollout, from): (RolloutId, LogIndex),
     format: Format,
     until: Until,
 ) -> Result<(Exit, Option<StatusView>), CliError> {
-    let mut watch = Watch::start(session, from);
+    let mut watch = RolloutWatch::start(session, from);
     let mut shown = Shown {
         format,
         until,
@@ -109,7 +109,7 @@ pub async fn outcome(
             biased;
             _ = &mut interrupt => {
                 shown.clear();
-                let again = scene.place.command("status --watch");
+                let again = context.place.command("status --watch");
                 out::say(&format!("rollout {rollout} continues; attach again with: {again}"));
                 return Ok((Exit::Interrupted, None));
             }
@@ -120,12 +120,12 @@ pub async fn outcome(
                     return Err(error);
                 }
                 Update::View(view, json) => {
-                    if let Some(exit) = shown.view(scene, rollout, *view, &json)? {
+                    if let Some(exit) = shown.view(context, rollout, *view, &json)? {
                         return Ok((exit, shown.last.map(|(view, _)| view)));
                     }
                 }
             },
-            _ = tick.tick() => shown.tick(scene),
+            _ = tick.tick() => shown.tick(context),
         }
     }
 }
@@ -144,7 +144,7 @@ struct Shown {
 impl Shown {
     fn view(
         &mut self,
-        scene: &Scene,
+        context: &Context,
         wanted: RolloutId,
         view: StatusView,
         json: &str,
@@ -163,7 +163,7 @@ impl Shown {
             Format::Json => out::data(json)?,
             Format::Lines => {
                 let before = self.last.as_ref().map(|(view, _)| view);
-                let mut lines = changes::timed(before, &view, scene.verbose);
+                let mut lines = changes::timed(before, &view, context.verbose);
                 lines.extend(
                     halt::news(before, &view, &Moment::system().at(view.stamp.as_of))
                         .into_iter()
@@ -181,20 +181,20 @@ impl Shown {
             }
         }
         self.last = Some((view, Instant::now()));
-        self.tick(scene);
+        self.tick(context);
         if end.is_some() {
-            self.finish(scene)?;
+            self.finish(context)?;
         }
         Ok(end)
     }
 
     /// Redraws with the clocks moved on.
-    fn tick(&self, scene: &Scene) {
+    fn tick(&self, context: &Context) {
         if let (Some(live), Some((view, came))) = (&self.live, &self.last) {
             // Ages count by the clock of the agent that answered, so that a wrong clock here shows none wrong.
             let on = u64::try_from(came.elapsed().as_millis()).unwrap_or(u64::MAX);
             let moment = Moment::system().at(view.stamp.as_of.saturating_add(on));
-            live.show(&status::screen(view, &moment, scene.paint(), scene.verbose));
+            live.show(&status::screen(view, &moment, context.paint(), context.verbose));
         }
     }
 
@@ -211,14 +211,14 @@ impl Shown {
         }
     }
 
-    fn finish(&mut self, scene: &Scene) -> Result<(), CliError> {
+    fn finish(&mut self, context: &Context) -> Result<(), CliError> {
         self.clear();
         match (&self.last, self.format) {
             (Some((view, _)), Format::Live | Format::Lines) => out::view(&status::ending(
                 view,
                 &Moment::system().at(view.stamp.as_of),
-                scene.paint(),
-                scene.verbose,
+                context.paint(),
+                context.verbose,
             )),
             (Some(_), Format::Json) | (None, _) => Ok(()),
         }

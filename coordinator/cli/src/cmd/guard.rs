@@ -1,6 +1,6 @@
 //! `lockkeeper guard`: puts the boot guard before an application's unit, takes it away, and says where it stands.
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -8,8 +8,8 @@ use crate::{
     render::table::Table,
     systemd::{
         Systemd,
-        drop_in::Guard,
-        guards::{Standing, disable, enable, standing, update},
+        drop_in::GuardCommand,
+        guards::{InstalledGuard, disable, enable, standing, update},
     },
 };
 use clap::Subcommand;
@@ -118,9 +118,9 @@ Exit codes: 0 shown; 2 a guard is outdated (LK7453), or its program or unit is m
 Example:
   lockkeeper guard show";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let command = match args.command {
-        Top::Accept { reason } => return super::guard_accept::run(scene, &reason).await,
+        Top::Accept { reason } => return super::guard_accept::run(context, &reason).await,
         Top::OnHost(command) => command,
     };
     #[cfg(windows)]
@@ -134,7 +134,7 @@ fn by_systemd(command: Command) -> Result<Exit, CliError> {
     let systemd = Systemd::default();
     match command {
         Command::Enable { unit, config } => {
-            let guard = Guard { program: program()?, settings: config.display().to_string() };
+            let guard = GuardCommand { program: program()?, settings: config.display().to_string() };
             out::say(&enable(&systemd, &unit, &guard)?);
             if !config.exists() {
                 out::say(&format!(
@@ -153,7 +153,8 @@ fn by_systemd(command: Command) -> Result<Exit, CliError> {
             let results = update(&systemd);
             results.iter().flatten().for_each(|said| out::say(said));
             results.into_iter().try_for_each(|result| result.map(drop))?;
-            let left: Vec<Standing> = standing(&systemd).into_iter().filter(|one| one.outdated).collect();
+            let left: Vec<InstalledGuard> =
+                standing(&systemd).into_iter().filter(|one| one.outdated).collect();
             for one in &left {
                 let file = one.file.display();
                 out::say(&format!(
@@ -176,7 +177,7 @@ fn program() -> Result<String, CliError> {
     Ok(typed.into_iter().chain(usual).find(same).unwrap_or(own).display().to_string())
 }
 
-fn show(all: &[Standing], json: bool) -> Result<Exit, CliError> {
+fn show(all: &[InstalledGuard], json: bool) -> Result<Exit, CliError> {
     if json {
         out::data(&serde_json::json!({ "units": all }).to_string())?;
     } else if all.is_empty() {
@@ -185,8 +186,8 @@ fn show(all: &[Standing], json: bool) -> Result<Exit, CliError> {
         let mut table = Table::new(["UNIT", "GUARD", "FILE"]);
         for one in all {
             let guard = match one {
-                Standing { outdated: true, .. } => format!("outdated (LK7453): {}", one.program),
-                Standing { works: true, .. } => one.program.clone(),
+                InstalledGuard { outdated: true, .. } => format!("outdated (LK7453): {}", one.program),
+                InstalledGuard { works: true, .. } => one.program.clone(),
                 _ if one.program.is_empty() => format!("broken: run lockkeeper guard enable {}", one.unit),
                 _ => format!("does nothing: no {}", one.program),
             };

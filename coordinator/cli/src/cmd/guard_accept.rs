@@ -1,6 +1,6 @@
 //! `lockkeeper guard accept`.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_proto::client::operator::OperatorClient;
 
@@ -12,11 +12,11 @@ Exit codes: 0 accepted; 1 error (LK8026: the members differ, or something does n
 Example:
   lockkeeper guard accept --reason 'CHG-12: post-deployment migration'";
 
-pub async fn run(scene: &Scene, reason: &str) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, reason: &str) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let ask = async |client: OperatorClient| client.accept_schema(id.clone(), reason.to_owned()).await;
-    let answer = scene.session()?.change("accept the release and schema", ask).await?;
-    if let Err(exit) = reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("accept the release and schema", ask).await?;
+    if let Err(exit) = reply::applied(context, answer, Exit::Error) {
         return Ok(exit);
     }
     out::say(

@@ -1,6 +1,6 @@
 //! `lockkeeper health`: this member's health URL, with or without an agent.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_adapters::{
     HostCode,
@@ -53,7 +53,7 @@ fn help(verb: &str) -> String {
     )
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let (which, drained) = match args.command {
         Command::Drain(which) => (which, true),
         Command::Ready(which) => (which, false),
@@ -61,17 +61,18 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             return responder::serve(&file).await.map(|()| Exit::Done).map_err(CliError::Host);
         }
     };
-    let settings = match home::settings(scene, &which.config)? {
+    let settings = match home::settings(context, &which.config)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
     let path = file::path(&settings.data, &which.balancer);
     let unknown =
         || HostCode::HealthUrl.failure(format!("{} has no health URL for {}", settings.name, which.balancer));
-    let entry =
-        file::Entry::load(&path).and_then(|entry| entry.ok_or_else(unknown)).map_err(CliError::Host)?;
+    let entry = file::HealthFileEntry::load(&path)
+        .and_then(|entry| entry.ok_or_else(unknown))
+        .map_err(CliError::Host)?;
     let url = HealthUrls { port: entry.port }.url(&entry.server, "state");
-    file::Entry { drained, ..entry }.save(&path).map_err(CliError::Host)?;
+    file::HealthFileEntry { drained, ..entry }.save(&path).map_err(CliError::Host)?;
     let state = if drained { "drained" } else { "ready" };
     out::data(&format!("{} is {state}; {url} shows when the balancer has noticed", settings.name))?;
     Ok(Exit::Done)

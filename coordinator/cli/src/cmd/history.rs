@@ -1,8 +1,8 @@
 //! `lockkeeper history`.
 
-use super::{Scene, parse, show};
+use super::{Context, parse, show};
 use crate::{
-    args::Reading,
+    args::ViewOptions,
     error::CliError,
     exit::Exit,
     files::{Existing, write_text},
@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
-    reading: Reading,
+    reading: ViewOptions,
     /// Also show each rollout's events and changes: + done, - reverted, * still changed, ! failed.
     #[arg(long)]
     diff: bool,
@@ -46,8 +46,8 @@ Example:
   lockkeeper history --diff
   lockkeeper history --report 4650 -o upgrade.html";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let session = scene.session()?;
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let session = context.session()?;
     let json = session.view(ViewKind::History, args.reading.linearizable).await?;
     if let Some(id) = args.report {
         let status = session.view(ViewKind::Status, false).await?;
@@ -56,7 +56,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
     let detail = if args.diff { Detail::Diff } else { Detail::Line };
     show("history", &json, args.reading.json, |view: &HistoryView, moment| {
-        history::text(view, detail, moment, scene.verbose)
+        history::text(view, detail, moment, context.verbose)
     })
 }
 

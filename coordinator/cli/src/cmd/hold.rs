@@ -4,7 +4,7 @@ use super::nginx::{on_files, outcome};
 use crate::{error::CliError, exit::Exit};
 use lockkeeper_adapters::balancer::{Haproxy, Nginx};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_setup::Holder;
+use lockkeeper_setup::HoldTarget;
 use std::path::PathBuf;
 
 /// Prepare this host's HAProxy or nginx for `hold = "auto"`, as setup does.
@@ -45,27 +45,27 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
 async fn carry_out(
     Args { action, name, haproxy, check, command, .. }: Args,
 ) -> Result<(String, Exit), Failure> {
-    let holder = match haproxy {
-        Some(socket) => Holder::Haproxy(name.clone(), socket),
-        None => Holder::Nginx(name.clone(), command),
+    let target = match haproxy {
+        Some(socket) => HoldTarget::Haproxy(name.clone(), socket),
+        None => HoldTarget::Nginx(name.clone(), command),
     };
-    let files = set(&holder, action == "enable", check).await?;
+    let files = set(&target, action == "enable", check).await?;
     // A mistyped name has no lines either.
     if files.is_empty() {
-        match &holder {
-            Holder::Haproxy(name, socket) => drop(Haproxy::new(socket, name)?.stat().await?),
-            Holder::Nginx(name, command) => Nginx::new(name, command)?.verify_exists().await?,
+        match &target {
+            HoldTarget::Haproxy(name, socket) => drop(Haproxy::new(socket, name)?.stat().await?),
+            HoldTarget::Nginx(name, command) => Nginx::new(name, command)?.verify_exists().await?,
         }
     }
     Ok(outcome(&format!("holding for {name}"), &format!("{action}d"), check, &files))
 }
 
 /// Adds or removes the lines. Returns the files that change; with `dry`, that would.
-pub async fn set(holder: &Holder, enables: bool, dry: bool) -> Result<Vec<PathBuf>, Failure> {
-    match (holder, enables) {
-        (Holder::Haproxy(name, socket), true) => Haproxy::new(socket, name)?.enable_hold(dry).await,
-        (Holder::Haproxy(name, socket), false) => Haproxy::new(socket, name)?.disable_hold(dry).await,
-        (Holder::Nginx(name, command), true) => Nginx::new(name, command)?.enable_hold(dry).await,
-        (Holder::Nginx(name, command), false) => Nginx::new(name, command)?.disable_hold(dry).await,
+pub async fn set(target: &HoldTarget, enables: bool, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+    match (target, enables) {
+        (HoldTarget::Haproxy(name, socket), true) => Haproxy::new(socket, name)?.enable_hold(dry).await,
+        (HoldTarget::Haproxy(name, socket), false) => Haproxy::new(socket, name)?.disable_hold(dry).await,
+        (HoldTarget::Nginx(name, command), true) => Nginx::new(name, command)?.enable_hold(dry).await,
+        (HoldTarget::Nginx(name, command), false) => Nginx::new(name, command)?.disable_hold(dry).await,
     }
 }

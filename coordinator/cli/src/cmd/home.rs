@@ -1,6 +1,6 @@
 //! This node's settings and data directory, as `init` and `join` need them: in order, ours alone, without identity.
 
-use super::Scene;
+use super::Context;
 use crate::{error::CliError, exit::Exit, files::read_text, out, render::faults};
 use lockkeeper_agent::{
     data::DataDir,
@@ -14,27 +14,27 @@ use lockkeeper_proto::transport::{PeerIdentity, Subject};
 use std::path::Path;
 
 /// Reads `agent.toml`; the exit code after its faults were said.
-pub fn settings(scene: &Scene, path: &Path) -> Result<Result<Settings, Exit>, CliError> {
+pub fn settings(context: &Context, path: &Path) -> Result<Result<Settings, Exit>, CliError> {
     match from_file(&path.display().to_string(), &read_text(path)?, Fragment::default()) {
         Ok((settings, warnings)) => {
             if !warnings.faults.is_empty() {
-                out::say(&faults::text(&warnings, scene.style));
+                out::say(&faults::text(&warnings, context.style));
             }
             Ok(Ok(settings))
         }
         Err(report) => {
-            out::say(&faults::text(&report, scene.style));
+            out::say(&faults::text(&report, context.style));
             Ok(Err(Exit::Error))
         }
     }
 }
 
 /// Where this host's agent keeps its data, also before it has settings.
-pub fn data(scene: &Scene, path: &Path) -> Result<Result<std::path::PathBuf, Exit>, CliError> {
+pub fn data(context: &Context, path: &Path) -> Result<Result<std::path::PathBuf, Exit>, CliError> {
     if path == Path::new(FILE) && !path.exists() {
         return Ok(Ok(lockkeeper_agent::settings::DATA.into()));
     }
-    Ok(settings(scene, path)?.map(|settings| settings.data))
+    Ok(settings(context, path)?.map(|settings| settings.data))
 }
 
 /// The command that starts this node's agent for good: the service, unless that would read other settings.
@@ -77,12 +77,12 @@ pub fn quarantined(settings: &Settings) -> Result<Option<Reason>, CliError> {
 
 /// The approver whose context was named: an operator's certificate of this node's cluster, with the right to approve.
 /// Root could do without; this is against mistakes, and for the name in the answer.
-pub fn approver(scene: &Scene, settings: &Settings) -> Result<String, CliError> {
+pub fn approver(command_context: &Context, settings: &Settings) -> Result<String, CliError> {
     let path = settings.data.join("identity");
     let mut disk = FsDisk::new(&path).map_err(|source| IdentityError::Directory { path, source })?;
     let cluster = Identity::load(&mut disk)?.cluster;
     let missing = |why: String| CliError::NoApprover { cluster: cluster.clone(), why };
-    let Some(context) = scene.place.named_context()? else {
+    let Some(context) = command_context.place.named_context()? else {
         return Err(missing("none was given".to_owned()));
     };
     let certificate =

@@ -1,6 +1,6 @@
 //! `lockkeeper init`.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -57,13 +57,13 @@ Example:
   systemctl enable --now lockkeeper
   lockkeeper token create n2";
 
-pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let settings = match home::settings(scene, &args.config)? {
+pub fn run(command_context: &Context, args: Args) -> Result<Exit, CliError> {
+    let settings = match home::settings(command_context, &args.config)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
     home::same_name(&args.config, &settings, &args.name)?;
-    let contexts = scene.place.directory()?;
+    let contexts = command_context.place.directory()?;
     let root_path = args.ca_out.unwrap_or_else(|| PathBuf::from(format!("{}-root.pem", args.cluster)));
     let context_path = OperatorContext::path(&contexts, &args.cluster);
     for path in [&root_path, &context_path] {

@@ -1,11 +1,11 @@
 //! `lockkeeper isolate` and `lockkeeper isolation`: on the machine itself, with or without an agent, with or without a
 //! group. Whoever can change a firewall is root here; the agent is not asked.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{error::CliError, exit::Exit, node::isolated::guarded, out, render::moment::Moment};
 use clap::Subcommand;
-use lockkeeper_adapters::isolation::{Standing, lower, prove, standing};
-use lockkeeper_agent::{data::ISOLATION, isolation::Note, settings::Settings};
+use lockkeeper_adapters::isolation::{IsolationState, lower, prove, standing};
+use lockkeeper_agent::{data::ISOLATION, isolation::IsolationNote, settings::Settings};
 use lockkeeper_core::ids::MemberName;
 use std::path::PathBuf;
 
@@ -104,8 +104,8 @@ Exit codes: 0 lifted, or nothing to lift; 1 error; 3 no approver's context (LK70
 Example:
   lockkeeper --context bea/library.toml isolation lift n2 --reference CHG-7";
 
-pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError> {
-    let settings = match settings(scene, &args.config, &args.member)? {
+pub async fn isolate(context: &Context, args: IsolateArgs) -> Result<Exit, CliError> {
+    let settings = match settings(context, &args.config, &args.member)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
@@ -116,11 +116,11 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
         return Err(CliError::NeedsYes);
     }
     let path = settings.data.join(ISOLATION);
-    let earlier = Note::load(&path).map_err(|e| written(&path, e))?;
+    let earlier = IsolationNote::load(&path).map_err(|e| written(&path, e))?;
     let again = earlier.is_some();
     let note = match earlier {
         Some(earlier) => earlier.adopted(args.reason),
-        None => Note::new(args.reason, Moment::system().now),
+        None => IsolationNote::new(args.reason, Moment::system().now),
     };
     // The note first: a machine that dies now is isolated when it is back.
     note.save(&path).map_err(|e| written(&path, e))?;
@@ -133,21 +133,21 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
     Ok(Exit::Done)
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Verify(args) => proven(scene, args).await,
-        Command::Lift(args) => lift(scene, args).await,
+        Command::Verify(args) => proven(context, args).await,
+        Command::Lift(args) => lift(context, args).await,
     }
 }
 
-async fn proven(scene: &Scene, args: ProveArgs) -> Result<Exit, CliError> {
-    let settings = match settings(scene, &args.config, &args.member)? {
+async fn proven(context: &Context, args: ProveArgs) -> Result<Exit, CliError> {
+    let settings = match settings(context, &args.config, &args.member)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
     let guarded = guarded(&settings);
     let path = settings.data.join(ISOLATION);
-    let mut note = Note::load(&path).map_err(|e| written(&path, e))?;
+    let mut note = IsolationNote::load(&path).map_err(|e| written(&path, e))?;
     let proof = prove(&guarded.isolation, &guarded.forbidden, &guarded.allowed).await;
     if let Some(note) = &mut note {
         note.proven_ms = proof.is_ok().then(|| Moment::system().now);
@@ -175,35 +175,35 @@ async fn proven(scene: &Scene, args: ProveArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-async fn lift(scene: &Scene, args: LiftArgs) -> Result<Exit, CliError> {
-    let settings = match settings(scene, &args.config, &args.member)? {
+async fn lift(context: &Context, args: LiftArgs) -> Result<Exit, CliError> {
+    let settings = match settings(context, &args.config, &args.member)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
-    let by = home::approver(scene, &settings)?;
+    let by = home::approver(context, &settings)?;
     let path = settings.data.join(ISOLATION);
     if let Some(reason) = home::quarantined(&settings)? {
         return Err(CliError::Quarantined { code: reason.code(), text: reason.text() });
     }
-    if Note::load(&path).map_err(|e| written(&path, e))?.is_none()
-        && standing(&guarded(&settings).isolation).await.map_err(CliError::Host)? == Standing::Absent
+    if IsolationNote::load(&path).map_err(|e| written(&path, e))?.is_none()
+        && standing(&guarded(&settings).isolation).await.map_err(CliError::Host)? == IsolationState::Absent
     {
         out::data(&format!("{} is not isolated", args.member))?;
         return Ok(Exit::Done);
     }
     // The note first: a running agent puts back rules that are missing while it is there.
-    Note::remove(&path).map_err(|e| written(&path, e))?;
+    IsolationNote::remove(&path).map_err(|e| written(&path, e))?;
     lower().await.map_err(CliError::Host)?;
     out::data(&format!("{} is on the network again, approved by {by} ({})", args.member, args.reference))?;
     Ok(Exit::Done)
 }
 
 fn settings(
-    scene: &Scene,
+    context: &Context,
     config: &std::path::Path,
     member: &MemberName,
 ) -> Result<Result<Settings, Exit>, CliError> {
-    let settings = home::settings(scene, config)?;
+    let settings = home::settings(context, config)?;
     if let Ok(settings) = &settings {
         home::same_name(config, settings, member)?;
     }

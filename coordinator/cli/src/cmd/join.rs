@@ -1,6 +1,6 @@
 //! `lockkeeper join`.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -48,14 +48,14 @@ Example:
   lockkeeper join --token-file n2.token
   systemctl enable --now lockkeeper";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let text = match (&args.token, &args.token_file) {
         (Some(token), _) => token.clone(),
         (None, Some(path)) => read_text(path)?,
         (None, None) => String::new(),
     };
     let token = JoinToken::parse(&text)?;
-    let settings = match home::settings(scene, &args.config)? {
+    let settings = match home::settings(context, &args.config)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };

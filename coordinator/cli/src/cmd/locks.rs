@@ -1,7 +1,7 @@
 //! `lockkeeper locks`.
 
-use super::{Scene, show};
-use crate::{args::Reading, error::CliError, exit::Exit, render::locks};
+use super::{Context, show};
+use crate::{args::ViewOptions, error::CliError, exit::Exit, render::locks};
 use lockkeeper_proto::client::operator::ViewKind;
 
 /// Show the locks of Lockkeeper and of other migration tools.
@@ -17,7 +17,7 @@ use lockkeeper_proto::client::operator::ViewKind;
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
-    reading: Reading,
+    reading: ViewOptions,
 }
 
 const HELP: &str = "\
@@ -27,7 +27,7 @@ Exit codes: 0 answered; 1 no agent answered.
 Example:
   lockkeeper locks";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let json = scene.session()?.view(ViewKind::Locks, args.reading.linearizable).await?;
-    show("locks", &json, args.reading.json, |view, moment| locks::text(view, moment, scene.verbose))
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let json = context.session()?.view(ViewKind::Locks, args.reading.linearizable).await?;
+    show("locks", &json, args.reading.json, |view, moment| locks::text(view, moment, context.verbose))
 }

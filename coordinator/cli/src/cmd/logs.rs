@@ -1,6 +1,6 @@
 //! `lockkeeper logs`.
 
-use super::{Scene, parse};
+use super::{Context, parse};
 use crate::{error::CliError, exit::Exit, out, render::visible};
 use lockkeeper_core::{
     ids::{Attempt, RolloutId, StepId},
@@ -45,8 +45,8 @@ Example:
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let session = scene.session()?;
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let session = context.session()?;
     let mut query = OutputQuery {
         rollout: RolloutId(args.rollout.unwrap_or(0)),
         step: StepId(args.step),

@@ -1,6 +1,6 @@
 //! `lockkeeper member add-voter` and `member remove`.
 
-use super::{Scene, parse, reply};
+use super::{Context, parse, reply};
 use crate::{error::CliError, exit::Exit, out, render::members::MembersView};
 use clap::Subcommand;
 use lockkeeper_core::ids::MemberName;
@@ -62,10 +62,10 @@ const OUT_WITHIN: Duration = Duration::from_secs(20);
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Command::AddVoter { name } => {
-            let done = change(scene, "add a voter", TrustChange::AddVoter, name.as_str(), "").await?;
+            let done = change(context, "add a voter", TrustChange::AddVoter, name.as_str(), "").await?;
             if done == Exit::Done {
                 out::say(&format!(
                     "{name} votes as soon as it holds the whole log; check with: lockkeeper members"
@@ -75,15 +75,16 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         Command::Remove { name, reason } => {
             let done =
-                change(scene, "remove the member", TrustChange::MemberRemove, name.as_str(), &reason).await?;
-            if done == Exit::Done { until_out(scene, &name).await } else { Ok(done) }
+                change(context, "remove the member", TrustChange::MemberRemove, name.as_str(), &reason)
+                    .await?;
+            if done == Exit::Done { until_out(context, &name).await } else { Ok(done) }
         }
     }
 }
 
 /// Proposes a change about an identity and says a rejection.
 pub async fn change(
-    scene: &Scene,
+    context: &Context,
     doing: &'static str,
     what: TrustChange,
     name: &str,
@@ -93,17 +94,17 @@ pub async fn change(
     let call = async |client: OperatorClient| {
         client.change_trust(id.clone(), what, name.to_owned(), reason.to_owned()).await
     };
-    match reply::applied(scene, scene.session()?.change(doing, call).await?, Exit::Error) {
+    match reply::applied(context, context.session()?.change(doing, call).await?, Exit::Error) {
         Ok(_) => Ok(Exit::Done),
         Err(exit) => Ok(exit),
     }
 }
 
-async fn until_out(scene: &Scene, name: &MemberName) -> Result<Exit, CliError> {
+async fn until_out(context: &Context, name: &MemberName) -> Result<Exit, CliError> {
     let begun = Instant::now();
     while begun.elapsed() < OUT_WITHIN {
         // Its own agent may be the one that is asked, and end in the middle: then the next way answers.
-        if let Ok(json) = scene.session()?.view(ViewKind::Members, false).await {
+        if let Ok(json) = context.session()?.view(ViewKind::Members, false).await {
             let view: MembersView = parse("members", &json)?;
             if !view.members.iter().any(|m| m.name == name.as_str() && (m.enrolled || m.leaving)) {
                 out::say(&format!("{name} is removed and its certificates are revoked"));

@@ -1,7 +1,7 @@
 //! `lockkeeper members`.
 
-use super::{Scene, show};
-use crate::{args::Reading, error::CliError, exit::Exit, render::members};
+use super::{Context, show};
+use crate::{args::ViewOptions, error::CliError, exit::Exit, render::members};
 use lockkeeper_proto::client::operator::ViewKind;
 
 /// List members and witnesses with their votes, versions and last contact.
@@ -11,7 +11,7 @@ use lockkeeper_proto::client::operator::ViewKind;
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
-    reading: Reading,
+    reading: ViewOptions,
 }
 
 const HELP: &str = "\
@@ -22,7 +22,7 @@ Example:
   lockkeeper members
   lockkeeper members --json | jq -r '.members[] | select(.enrolled | not) | .name'";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let json = scene.session()?.view(ViewKind::Members, args.reading.linearizable).await?;
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let json = context.session()?.view(ViewKind::Members, args.reading.linearizable).await?;
     show("members", &json, args.reading.json, members::text)
 }

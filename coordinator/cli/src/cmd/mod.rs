@@ -10,6 +10,7 @@ pub mod breakglass;
 pub mod by_hand;
 pub mod ca;
 pub mod cancel;
+pub mod changes;
 pub mod check;
 pub mod cluster;
 pub mod completions;
@@ -39,7 +40,6 @@ pub mod members;
 pub mod nginx;
 pub mod notify;
 pub mod operator;
-pub mod owed;
 pub mod pending;
 pub mod plan;
 pub mod profile;
@@ -62,7 +62,7 @@ pub mod upgrade;
 pub mod windows;
 
 use crate::{
-    args::Command,
+    args::CliCommand,
     connect::{Session, Where},
     error::CliError,
     exit::Exit,
@@ -74,7 +74,7 @@ use serde::de::DeserializeOwned;
 use std::process::ExitCode;
 
 /// What every command gets.
-pub struct Scene {
+pub struct Context {
     /// Where the cluster is.
     pub place: Where,
     /// How to write.
@@ -83,7 +83,7 @@ pub struct Scene {
     pub verbose: bool,
 }
 
-impl Scene {
+impl Context {
     /// Ways to the cluster.
     pub fn session(&self) -> Result<Session, CliError> {
         self.place.session()
@@ -96,101 +96,101 @@ impl Scene {
 }
 
 /// Runs a command to its end and says on stderr why it failed.
-pub fn run(place: Where, verbose: bool, command: Command) -> ExitCode {
+pub fn run(place: Where, verbose: bool, command: CliCommand) -> ExitCode {
     // The convention of no-color.org: set and not empty. It is about the terminal, not about what is done.
     let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let scene = Scene { place, style: Style::detect(no_color), verbose };
+    let context = Context { place, style: Style::detect(no_color), verbose };
     let outcome = runtime(&command).and_then(|runtime| {
-        let outcome = runtime.block_on(dispatch(&scene, command));
+        let outcome = runtime.block_on(dispatch(&context, command));
         // A read of stdin or a connection that hangs must not keep the process.
         runtime.shutdown_background();
         outcome
     });
     let exit = outcome.unwrap_or_else(|error| {
-        out::say(&failure::error(&error, scene.paint()));
+        out::say(&failure::error(&error, context.paint()));
         error.exit()
     });
     exit.into()
 }
 
 /// An agent works on every core; a command waits for one answer.
-fn runtime(command: &Command) -> Result<tokio::runtime::Runtime, CliError> {
+fn runtime(command: &CliCommand) -> Result<tokio::runtime::Runtime, CliError> {
     let mut builder = match command {
-        Command::Agent(_) => tokio::runtime::Builder::new_multi_thread(),
+        CliCommand::Agent(_) => tokio::runtime::Builder::new_multi_thread(),
         _ => tokio::runtime::Builder::new_current_thread(),
     };
     builder.enable_all().build().map_err(|source| CliError::Start { action: "start the runtime", source })
 }
 
-async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
+async fn dispatch(context: &Context, command: CliCommand) -> Result<Exit, CliError> {
     match command {
         #[cfg(unix)]
-        Command::Demo(args) => demo::run(scene, args).await,
-        Command::Discover(args) => discover::run(args).await,
-        Command::Setup(args) => setup::run(scene, args).await,
-        Command::SelfTest(args) => self_test::run(scene, args).await,
-        Command::Init(args) => init::run(scene, args),
-        Command::Join(args) => join::run(scene, args).await,
-        Command::Agent(args) => agent::run(scene, args).await,
-        Command::Token(args) => token::run(scene, args).await,
-        Command::Operator(args) => operator::run(scene, args).await,
-        Command::Cluster(args) => cluster::run(scene, args).await,
-        Command::Profile(args) => profile::run(scene, args),
-        Command::Upgrade(args) => upgrade::run(scene, args).await,
-        Command::Check(args) => check::run(scene, args).await,
-        Command::Plan(args) => plan::run(scene, args).await,
-        Command::Approve(args) => approve::run(scene, args).await,
-        Command::Apply(args) => apply::run(scene, args).await,
-        Command::Rehearse(args) => rehearse::run(scene, args).await,
-        Command::Trial(args) => trial::run(scene, *args).await,
-        Command::Status(args) => status::run(scene, args).await,
-        Command::Console(args) => console::run(scene, args).await,
-        Command::History(args) => history::run(scene, args).await,
-        Command::Explain(args) => explain::run(scene, args).await,
-        Command::Pause(args) => control::pause(scene, args).await,
-        Command::Resume(args) => control::resume(scene, args).await,
-        Command::Abort(args) => control::abort(scene, args).await,
-        Command::Retry(args) => control::retry(scene, args).await,
-        Command::Cancel(args) => cancel::run(scene, args).await,
-        Command::Notify(args) => notify::run(scene, args).await,
-        Command::Logs(args) => logs::run(scene, args).await,
-        Command::Rollback(args) => rollback::run(scene, args).await,
-        Command::Restore(args) => restore::run(scene, args).await,
-        Command::Owed(args) => owed::run(scene, args).await,
-        Command::Locks(args) => locks::run(scene, args).await,
-        Command::Doctor(args) => doctor::run(scene, args).await,
-        Command::Backup(args) => backup::run(scene, args).await,
-        Command::Members(args) => members::run(scene, args).await,
-        Command::Isolate(args) => isolation::isolate(scene, args).await,
-        Command::Isolation(args) => isolation::run(scene, args).await,
-        Command::Hold(args) => hold::run(args).await,
-        Command::Nginx(args) => nginx::run(args).await,
-        Command::Health(args) => health::run(scene, args).await,
-        Command::Member(args) => member::run(scene, args).await,
-        Command::Ca(args) => ca::run(scene, args).await,
-        Command::Breakglass(args) => breakglass::run(scene, args),
-        Command::Recover(args) => recover::run(scene, args),
-        Command::Audit(args) => audit::run(scene, args).await,
-        Command::Record(args) => record::run(scene, args).await,
-        Command::Replay(args) => replay::run(&args),
-        Command::Completions(args) => completions::run(args),
-        Command::Man(args) => man::run(args),
-        Command::Takeover(args) => takeover::run(scene, args).await,
-        Command::Exclude(args) => exclude::exclude(scene, args).await,
-        Command::Include(args) => exclude::include(scene, args).await,
-        Command::Guard(args) => guard::run(scene, args).await,
-        Command::Windows(args) => windows::run(scene, args).await,
-        Command::ByHand(args) => by_hand::run(scene, args).await,
+        CliCommand::Demo(args) => demo::run(context, args).await,
+        CliCommand::Discover(args) => discover::run(args).await,
+        CliCommand::Setup(args) => setup::run(context, args).await,
+        CliCommand::SelfTest(args) => self_test::run(context, args).await,
+        CliCommand::Init(args) => init::run(context, args),
+        CliCommand::Join(args) => join::run(context, args).await,
+        CliCommand::Agent(args) => agent::run(context, args).await,
+        CliCommand::Token(args) => token::run(context, args).await,
+        CliCommand::Operator(args) => operator::run(context, args).await,
+        CliCommand::Cluster(args) => cluster::run(context, args).await,
+        CliCommand::Profile(args) => profile::run(context, args),
+        CliCommand::Upgrade(args) => upgrade::run(context, args).await,
+        CliCommand::Check(args) => check::run(context, args).await,
+        CliCommand::Plan(args) => plan::run(context, args).await,
+        CliCommand::Approve(args) => approve::run(context, args).await,
+        CliCommand::Apply(args) => apply::run(context, args).await,
+        CliCommand::Rehearse(args) => rehearse::run(context, args).await,
+        CliCommand::Trial(args) => trial::run(context, *args).await,
+        CliCommand::Status(args) => status::run(context, args).await,
+        CliCommand::Console(args) => console::run(context, args).await,
+        CliCommand::History(args) => history::run(context, args).await,
+        CliCommand::Explain(args) => explain::run(context, args).await,
+        CliCommand::Pause(args) => control::pause(context, args).await,
+        CliCommand::Resume(args) => control::resume(context, args).await,
+        CliCommand::Abort(args) => control::abort(context, args).await,
+        CliCommand::Retry(args) => control::retry(context, args).await,
+        CliCommand::Cancel(args) => cancel::run(context, args).await,
+        CliCommand::Notify(args) => notify::run(context, args).await,
+        CliCommand::Logs(args) => logs::run(context, args).await,
+        CliCommand::Rollback(args) => rollback::run(context, args).await,
+        CliCommand::Restore(args) => restore::run(context, args).await,
+        CliCommand::Changes(args) => changes::run(context, args).await,
+        CliCommand::Locks(args) => locks::run(context, args).await,
+        CliCommand::Doctor(args) => doctor::run(context, args).await,
+        CliCommand::Backup(args) => backup::run(context, args).await,
+        CliCommand::Members(args) => members::run(context, args).await,
+        CliCommand::Isolate(args) => isolation::isolate(context, args).await,
+        CliCommand::Isolation(args) => isolation::run(context, args).await,
+        CliCommand::Hold(args) => hold::run(args).await,
+        CliCommand::Nginx(args) => nginx::run(args).await,
+        CliCommand::Health(args) => health::run(context, args).await,
+        CliCommand::Member(args) => member::run(context, args).await,
+        CliCommand::Ca(args) => ca::run(context, args).await,
+        CliCommand::Breakglass(args) => breakglass::run(context, args),
+        CliCommand::Recover(args) => recover::run(context, args),
+        CliCommand::Audit(args) => audit::run(context, args).await,
+        CliCommand::Record(args) => record::run(context, args).await,
+        CliCommand::Replay(args) => replay::run(&args),
+        CliCommand::Completions(args) => completions::run(args),
+        CliCommand::Man(args) => man::run(args),
+        CliCommand::Takeover(args) => takeover::run(context, args).await,
+        CliCommand::Exclude(args) => exclude::exclude(context, args).await,
+        CliCommand::Include(args) => exclude::include(context, args).await,
+        CliCommand::Guard(args) => guard::run(context, args).await,
+        CliCommand::Windows(args) => windows::run(context, args).await,
+        CliCommand::ByHand(args) => by_hand::run(context, args).await,
         #[cfg(unix)]
-        Command::Host => crate::host::serve().await,
-        Command::Version => {
+        CliCommand::Host => crate::host::serve().await,
+        CliCommand::Version => {
             out::data(&format!("lockkeeper {VERSION}"))?;
             Ok(Exit::Done)
         }
         // Handled before a runtime is made.
         #[cfg(unix)]
-        Command::DemoPart { .. } => Ok(Exit::Usage),
-        Command::StepRunner { .. } => Ok(Exit::Usage),
+        CliCommand::DemoPart { .. } => Ok(Exit::Usage),
+        CliCommand::StepRunner { .. } => Ok(Exit::Usage),
     }
 }
 

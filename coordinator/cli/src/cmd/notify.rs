@@ -1,6 +1,6 @@
 //! `lockkeeper notify`.
 
-use super::{Scene, parse};
+use super::{Context, parse};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -48,9 +48,9 @@ Example:
   lockkeeper notify test
   lockkeeper notify test --all-voters --json";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let Command::Test(args) = args.command;
-    let session = scene.session()?;
+    let session = context.session()?;
     if !args.json {
         out::say(&format!(
             "Sending a test notice; targets have {} to answer.",

@@ -3,9 +3,9 @@
 mod renew;
 mod revoke;
 
-use super::{Scene, parse, reply, show};
+use super::{Context, parse, reply, show};
 use crate::{
-    args::Reading,
+    args::ViewOptions,
     error::CliError,
     exit::Exit,
     files::read_text,
@@ -63,7 +63,7 @@ enum Command {
     #[command(after_long_help = LIST_HELP)]
     List {
         #[command(flatten)]
-        reading: Reading,
+        reading: ViewOptions,
     },
     /// Create a private key that stays with you, and print a request for its certificate.
     ///
@@ -92,27 +92,27 @@ Example:
   lockkeeper operator create alice --role approver
   lockkeeper --context alice/library.toml approve upgrade.plan --as approver";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(command_context: &Context, args: Args) -> Result<Exit, CliError> {
     let (name, role, output, request, days) = match args.command {
         Command::Create { name, role, output, request, days } => (name, role, output, request, days),
         Command::List { reading } => {
-            let json = scene.session()?.view(ViewKind::Trust, reading.linearizable).await?;
+            let json = command_context.session()?.view(ViewKind::Trust, reading.linearizable).await?;
             return show("operators", &json, reading.json, trust::operators);
         }
         Command::Request => {
-            let (key, path) = OperatorContext::own_key(&scene.place.directory()?)?;
+            let (key, path) = OperatorContext::own_key(&command_context.place.directory()?)?;
             out::data(key.request()?.pem().trim_end())?;
             out::say(&format!("your key is {}; send only the request to an admin", path.display()));
             return Ok(Exit::Done);
         }
-        Command::Renew(args) => return renew::run(scene, args).await,
-        Command::Revoke(args) => return revoke::run(scene, args).await,
+        Command::Renew(args) => return renew::run(command_context, args).await,
+        Command::Revoke(args) => return revoke::run(command_context, args).await,
     };
     let (key, request) = match request {
         Some(file) => (Vec::new(), CertificateRequest::from_pem(&read_text(&file)?)?),
         None => PrivateKey::generate().and_then(|key| Ok((key.to_der(), key.request()?)))?,
     };
-    let session = scene.session()?;
+    let session = command_context.session()?;
     let status: StatusView = parse("status", &session.view(ViewKind::Status, false).await?)?;
     let what = "sign an operator's certificate";
     let bad = |reason: String| CliError::BadAnswer { what, reason };

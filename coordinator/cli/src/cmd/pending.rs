@@ -1,6 +1,6 @@
 //! The plan that waits for approval: reading, submitting and withdrawing it.
 
-use super::{Scene, parse, reply};
+use super::{Context, parse, reply};
 use crate::{
     connect::Session,
     error::CliError,
@@ -56,8 +56,8 @@ pub fn plan_of(file: &str) -> Result<Plan, CliError> {
 }
 
 /// Prints the plan with its trial and who submitted it.
-pub fn show(scene: &Scene, pending: &PendingView, plan: &Plan) -> Result<(), CliError> {
-    let mut text = PlanReport::new(plan, None, Vec::new()).text(super::plan::glyphs(scene));
+pub fn show(context: &Context, pending: &PendingView, plan: &Plan) -> Result<(), CliError> {
+    let mut text = PlanReport::new(plan, None, Vec::new()).text(super::plan::glyphs(context));
     if pending.trials.is_empty() {
         text += "\nThis upgrade was not tested in a trial.\n";
     } else {
@@ -85,7 +85,7 @@ pub const HOW_TO_APPROVE: &str =
     "An approver runs `lockkeeper approve`, or opens the console (link: `lockkeeper console`).";
 
 /// Submits a plan for approval.
-pub async fn submit(scene: &Scene, session: &Session, file: &str) -> Result<Result<(), Exit>, CliError> {
+pub async fn submit(context: &Context, session: &Session, file: &str) -> Result<Result<(), Exit>, CliError> {
     let id = reply::request_id();
     let ask = async |client: OperatorClient| match client.submit(id.clone(), file.to_owned()).await {
         Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
@@ -95,12 +95,12 @@ pub async fn submit(scene: &Scene, session: &Session, file: &str) -> Result<Resu
         out::say("this agent is older than 0.3.0; use a plan file instead: lockkeeper plan --help");
         return Ok(Err(Exit::Error));
     };
-    Ok(reply::applied(scene, answer, Exit::Rejected).map(drop))
+    Ok(reply::applied(context, answer, Exit::Rejected).map(drop))
 }
 
 /// `lockkeeper plan withdraw`.
-pub async fn withdraw(scene: &Scene, reason: &str) -> Result<Exit, CliError> {
-    let session = scene.session()?;
+pub async fn withdraw(context: &Context, reason: &str) -> Result<Exit, CliError> {
+    let session = context.session()?;
     let Some(pending) = open(&session).await? else {
         out::say("no plan is waiting for approval");
         return Ok(Exit::Done);
@@ -109,7 +109,8 @@ pub async fn withdraw(scene: &Scene, reason: &str) -> Result<Exit, CliError> {
     let ask = async |client: OperatorClient| {
         client.withdraw(id.clone(), pending.plan.0.clone(), reason.to_owned()).await
     };
-    if let Err(exit) = reply::applied(scene, session.change("withdraw the plan", ask).await?, Exit::Rejected)
+    if let Err(exit) =
+        reply::applied(context, session.change("withdraw the plan", ask).await?, Exit::Rejected)
     {
         return Ok(exit);
     }

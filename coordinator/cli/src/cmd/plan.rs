@@ -1,6 +1,6 @@
 //! `lockkeeper plan`, `plan show` and `plan diff`.
 
-use super::{Scene, pending};
+use super::{Context, pending};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -150,16 +150,16 @@ Exit codes: 0 the plans are the same; 1 error; 2 they differ.
 Example:
   lockkeeper plan diff upgrade.plan amended.plan";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Some(Command::Show { file, commands, json }) => show(scene, &file, commands, json),
-        Some(Command::Diff { first, second, json }) => diff(scene, &first, &second, json),
-        Some(Command::Withdraw { reason }) => pending::withdraw(scene, &reason).await,
-        None => make(scene, args).await,
+        Some(Command::Show { file, commands, json }) => show(context, &file, commands, json),
+        Some(Command::Diff { first, second, json }) => diff(context, &first, &second, json),
+        Some(Command::Withdraw { reason }) => pending::withdraw(context, &reason).await,
+        None => make(context, args).await,
     }
 }
 
-async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+async fn make(context: &Context, args: Args) -> Result<Exit, CliError> {
     let to = args.to.as_ref().map(ToString::to_string).unwrap_or_default();
     let timings = args.timings.as_deref().map(read_text).transpose()?.unwrap_or_default();
     let ask = async |client: OperatorClient| {
@@ -173,7 +173,7 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             client.rehearsed_plan(to.clone(), args.strategy.clone(), args.adopt, timings.clone()).await
         }
     };
-    let planned = scene.session()?.look("make a plan", ask).await?;
+    let planned = context.session()?.look("make a plan", ask).await?;
     if !planned.faults.is_empty() {
         out::say(&planned.faults);
         return Ok(Exit::Error);
@@ -206,7 +206,7 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
     }
     if args.submit {
-        if let Err(exit) = pending::submit(scene, &scene.session()?, &planned.plan).await? {
+        if let Err(exit) = pending::submit(context, &context.session()?, &planned.plan).await? {
             return Ok(exit);
         }
         out::say(&format!("Submitted. {}", pending::HOW_TO_APPROVE));
@@ -215,24 +215,24 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// A plan file's plan, or the exit code after its faults were said.
-pub fn read(scene: &Scene, path: &Path) -> Result<Result<(Plan, String), Exit>, CliError> {
+pub fn read(context: &Context, path: &Path) -> Result<Result<(Plan, String), Exit>, CliError> {
     let text = read_exact_text(path)?;
     match plan::read_plan(&path.display().to_string(), &text) {
         Ok(plan) => Ok(Ok((plan, text))),
         Err(report) => {
-            out::say(&faults::text(&report, scene.style));
+            out::say(&faults::text(&report, context.style));
             Ok(Err(Exit::Error))
         }
     }
 }
 
 /// Box characters where a person looks, ASCII elsewhere.
-pub fn glyphs(scene: &Scene) -> Glyphs {
-    if scene.style.terminal { Glyphs::Unicode } else { Glyphs::Ascii }
+pub fn glyphs(context: &Context) -> Glyphs {
+    if context.style.terminal { Glyphs::Unicode } else { Glyphs::Ascii }
 }
 
-fn show(scene: &Scene, path: &Path, commands: bool, as_json: bool) -> Result<Exit, CliError> {
-    let (plan, _) = match read(scene, path)? {
+fn show(context: &Context, path: &Path, commands: bool, as_json: bool) -> Result<Exit, CliError> {
+    let (plan, _) = match read(context, path)? {
         Ok(read) => read,
         Err(exit) => return Ok(exit),
     };
@@ -251,15 +251,15 @@ fn show(scene: &Scene, path: &Path, commands: bool, as_json: bool) -> Result<Exi
         let text = text.map_err(|e| CliError::BadAnswer { what: "plan show", reason: e.to_string() })?;
         out::data(&render::json::pretty(&text))?;
     } else {
-        out::data(&report.text(glyphs(scene)))?;
+        out::data(&report.text(glyphs(context)))?;
         let left = "not in the file: warnings and voters, which `lockkeeper plan` shows when it makes a plan";
         out::say(left);
     }
     Ok(Exit::Done)
 }
 
-fn diff(scene: &Scene, first: &Path, second: &Path, as_json: bool) -> Result<Exit, CliError> {
-    let (a, b) = match (read(scene, first)?, read(scene, second)?) {
+fn diff(context: &Context, first: &Path, second: &Path, as_json: bool) -> Result<Exit, CliError> {
+    let (a, b) = match (read(context, first)?, read(context, second)?) {
         (Ok((a, _)), Ok((b, _))) => (a, b),
         (Err(exit), _) | (_, Err(exit)) => return Ok(exit),
     };

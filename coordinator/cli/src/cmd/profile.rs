@@ -1,6 +1,6 @@
 //! `lockkeeper profile list`, `show` and `check`.
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -73,11 +73,11 @@ Example:
   lockkeeper profile check mine.toml
   lockkeeper cluster check cluster.toml --profile mine.toml";
 
-pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Command::List { json } => list(json),
-        Command::Show { name } => show(scene, &name),
-        Command::Check { file, json } => check(scene, &file, json),
+        Command::Show { name } => show(context, &name),
+        Command::Check { file, json } => check(context, &file, json),
     }
 }
 
@@ -106,7 +106,7 @@ fn list(as_json: bool) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn show(scene: &Scene, name: &ProfileName) -> Result<Exit, CliError> {
+fn show(context: &Context, name: &ProfileName) -> Result<Exit, CliError> {
     let named = |text: &str| read_profile("built-in", text).is_ok_and(|p: Profile| p.name == *name);
     match BUILT_IN.iter().find(|(_, text)| named(text)) {
         Some((_, text)) => {
@@ -118,13 +118,13 @@ fn show(scene: &Scene, name: &ProfileName) -> Result<Exit, CliError> {
             let unknown =
                 || Fault::new(FaultCode::UnknownProfile, format!("there is no built-in profile {name}"));
             let fault = ProfileCatalog::removed(name).unwrap_or_else(unknown).allowed(known.join(", "));
-            out::say(&faults::text(&Report::one(fault), scene.style));
+            out::say(&faults::text(&Report::one(fault), context.style));
             Ok(Exit::Error)
         }
     }
 }
 
-fn check(scene: &Scene, file: &std::path::Path, as_json: bool) -> Result<Exit, CliError> {
+fn check(context: &Context, file: &std::path::Path, as_json: bool) -> Result<Exit, CliError> {
     let (exit, report) = match read_profile(&file.display().to_string(), &read_text(file)?) {
         Ok(profile) => {
             let steps: usize = profile.stages.iter().map(|stage| stage.steps.len()).sum();
@@ -142,7 +142,7 @@ fn check(scene: &Scene, file: &std::path::Path, as_json: bool) -> Result<Exit, C
         Err(report) => (Exit::Error, report),
     };
     if !as_json && !report.faults.is_empty() {
-        out::say(&faults::text(&report, scene.style));
+        out::say(&faults::text(&report, context.style));
     }
     if as_json {
         let text = serde_json::to_string(&report);

@@ -1,6 +1,6 @@
 //! `lockkeeper record export`.
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -58,13 +58,13 @@ Example:
   lockkeeper record export -o upgrade.record
   lockkeeper record export -o upgrade.record --data /var/lib/lockkeeper";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let Command::Export { output, data, force, linearizable } = args.command;
     let script = match data {
         Some(data) => of_data(&data)?,
         None => {
             let ask = async |client: OperatorClient| client.record(linearizable).await;
-            let text = scene.session()?.read("read the record", ask).await?;
+            let text = context.session()?.read("read the record", ask).await?;
             let bad = |e: record::RecordFault| CliError::BadAnswer { what: "record", reason: e.to_string() };
             record::parse(&text).map_err(bad)?
         }

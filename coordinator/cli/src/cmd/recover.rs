@@ -1,6 +1,6 @@
 //! `lockkeeper recover`: a new generation on the longest surviving log, or new seals after all machines moved.
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -68,8 +68,8 @@ fn log_of(text: &str) -> Result<(MemberName, (u64, u64)), String> {
     Ok((name, (term.parse().map_err(|_| wrong())?, index.parse().map_err(|_| wrong())?)))
 }
 
-pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let settings = match home::settings(scene, &args.config)? {
+pub fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let settings = match home::settings(context, &args.config)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };

@@ -1,6 +1,6 @@
 //! `lockkeeper rehearse`: a shell over `plan`, `apply` and `history` of the clones' group. Production is not asked.
 
-use super::{Scene, apply, follow, parse, plan, status::freshest};
+use super::{Context, apply, follow, parse, plan, status::freshest};
 use crate::{
     connect::{Session, Where},
     error::CliError,
@@ -66,15 +66,15 @@ struct Rehearsal {
     outage: Option<Millis>,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let (wanted, _) = match plan::read(scene, &args.file)? {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let (wanted, _) = match plan::read(context, &args.file)? {
         Ok(read) => read,
         Err(exit) => return Ok(exit),
     };
-    let place = Where { context: Some(args.clones), socket: None, contexts: scene.place.contexts.clone() };
+    let place = Where { context: Some(args.clones), socket: None, contexts: context.place.contexts.clone() };
     // What is said on the way names the clones, not production.
-    let scene = &Scene { place, style: scene.style, verbose: scene.verbose };
-    let session = scene.session()?;
+    let context = &Context { place, style: context.style, verbose: context.verbose };
+    let session = context.session()?;
     let group: Group = parse("the clones' group", &session.view(ViewKind::Trust, true).await?)?;
     if group.cluster_id == wanted.bound.cluster_id {
         return Err(CliError::Clones("their group has the plan's cluster id, so it is production's".into()));
@@ -90,7 +90,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let rehearsal = match before {
         Some(rehearsal) => rehearsal,
         None => {
-            let exit = carry_out(scene, &session, &status, &wanted, args.yes).await?;
+            let exit = carry_out(context, &session, &status, &wanted, args.yes).await?;
             if exit == Exit::Interrupted {
                 out::say("to get the timings, run the same `lockkeeper rehearse` again");
             }
@@ -134,15 +134,15 @@ async fn measured(session: &Session, wanted: &Plan) -> Result<Option<Rehearsal>,
 
 /// Lets the clones go the plan's way, or attaches to them while they do.
 async fn carry_out(
-    scene: &Scene,
+    context: &Context,
     session: &Session,
     status: &StatusView,
     wanted: &Plan,
     yes: bool,
 ) -> Result<Exit, CliError> {
-    let format = follow::Format::for_reader(scene);
+    let format = follow::Format::for_reader(context);
     if status.rollout.as_ref().is_some_and(|rollout| !picture::is_over(rollout)) {
-        return follow::active(scene, session, format).await;
+        return follow::active(context, session, format).await;
     }
     let (to, strategy) = (wanted.to.to_string(), wanted.strategy.as_str().to_owned());
     let ask = async |client: OperatorClient| {
@@ -164,8 +164,8 @@ async fn carry_out(
         let (cluster, members) = (&own.cluster, members.join(", "));
         out::confirm(&format!("Upgrade the clones {members} of {cluster} from {} to {to}?", own.from))?;
     }
-    match apply::start(scene, session, &planned.plan, false, &[], None, std::time::Duration::ZERO).await? {
-        Ok((rollout, index)) => follow::follow(scene, session, rollout, index, format).await,
+    match apply::start(context, session, &planned.plan, false, &[], None, std::time::Duration::ZERO).await? {
+        Ok((rollout, index)) => follow::follow(context, session, rollout, index, format).await,
         Err(exit) => Ok(exit),
     }
 }

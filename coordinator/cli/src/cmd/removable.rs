@@ -1,6 +1,6 @@
 //! `lockkeeper agent removable`: whether this host can do without Lockkeeper, asked before its package is removed.
 
-use super::{Scene, home, restart::own_view};
+use super::{Context, home, restart::own_view};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -9,7 +9,7 @@ use crate::{
     systemd::{Systemd, guards::standing},
 };
 use lockkeeper_core::{
-    guard::{Reason, Verdict, guard},
+    guard::{GuardVerdict, Reason, guard},
     view::ChangeState,
 };
 use std::path::PathBuf;
@@ -29,16 +29,16 @@ Exit codes: 0 it can be removed; 1 agent.toml has errors; 3 it is still needed (
 Example:
   lockkeeper agent removable";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     if !args.config.exists() {
         out::say(&format!("this host has no agent: {} does not exist", args.config.display()));
         return Ok(Exit::Done);
     }
-    let settings = match home::settings(scene, &args.config)? {
+    let settings = match home::settings(context, &args.config)? {
         Ok(settings) => settings,
         Err(exit) => return Ok(exit),
     };
-    let mut against = group(scene).await;
+    let mut against = group(context).await;
     let seen = look(&settings).await;
     let verdict = guard(seen.seen);
     let guarded = !standing(&Systemd::default()).is_empty();
@@ -60,30 +60,31 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// What the group still wants of this host. Where no quorum is heard nobody can say, and nobody will ask for it.
-async fn group(scene: &Scene) -> Vec<String> {
-    let view = own_view(scene).await.ok().filter(|view| !view.stamp.stale);
+async fn group(context: &Context) -> Vec<String> {
+    let view = own_view(context).await.ok().filter(|view| !view.stamp.stale);
     let Some(rollout) = view.and_then(|view| view.rollout) else { return Vec::new() };
     let mut against = Vec::new();
     if rollout.ended.is_none() {
         let (id, from, to, state) = (rollout.id, &rollout.from, &rollout.to, &rollout.state);
         against.push(format!("rollout {id} ({from} -> {to}) is {state}, and this agent takes part in it"));
     }
-    let owed = rollout.owed.iter().filter(|owed| owed.state == ChangeState::Owed);
-    against.extend(owed.map(|owed| format!("the temporary change {} would never be reverted", owed.key)));
+    let changes = rollout.temporary_changes.iter().filter(|change| change.state == ChangeState::ToRevert);
+    against
+        .extend(changes.map(|change| format!("the temporary change {} would never be reverted", change.key)));
     against
 }
 
 /// Why the application must not be left alone. `guarded`: the boot guard stands before its start, and would do nothing any more.
-fn of_guard(verdict: Verdict, guarded: bool) -> Option<&'static str> {
+fn of_guard(verdict: GuardVerdict, guarded: bool) -> Option<&'static str> {
     match verdict {
-        Verdict::Refuse(Reason::Unknown) if !guarded => None,
-        Verdict::Refuse(_) => {
+        GuardVerdict::Refuse(Reason::Unknown) if !guarded => None,
+        GuardVerdict::Refuse(_) => {
             Some("the application must not start here now, and without Lockkeeper nothing would prevent it")
         }
-        Verdict::Warn(Reason::Isolated) => Some(
+        GuardVerdict::Warn(Reason::Isolated) => Some(
             "this machine is cut off from the network, and after a reboot nothing would keep it isolated",
         ),
-        Verdict::Allow(_) | Verdict::Warn(_) => None,
+        GuardVerdict::Allow(_) | GuardVerdict::Warn(_) => None,
     }
 }
 
@@ -92,18 +93,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_that_is_shut_out_keeps_its_guard() {
+    fn a_member_that_is_locked_out_keeps_its_guard() {
         for reason in [Reason::Stopped, Reason::Excluded, Reason::Identity, Reason::Busy, Reason::Unfit] {
             for guarded in [false, true] {
-                assert!(of_guard(Verdict::Refuse(reason), guarded).is_some(), "{reason:?}");
+                assert!(of_guard(GuardVerdict::Refuse(reason), guarded).is_some(), "{reason:?}");
             }
         }
-        assert!(of_guard(Verdict::Refuse(Reason::Unknown), true).is_some());
-        assert!(of_guard(Verdict::Refuse(Reason::Unknown), false).is_none(), "it may start today as well");
-        assert!(of_guard(Verdict::Warn(Reason::Isolated), false).is_some());
-        for verdict in [Verdict::Allow(Reason::NoAgent), Verdict::Allow(Reason::Committed)] {
+        assert!(of_guard(GuardVerdict::Refuse(Reason::Unknown), true).is_some());
+        assert!(
+            of_guard(GuardVerdict::Refuse(Reason::Unknown), false).is_none(),
+            "it may start today as well"
+        );
+        assert!(of_guard(GuardVerdict::Warn(Reason::Isolated), false).is_some());
+        for verdict in [GuardVerdict::Allow(Reason::NoAgent), GuardVerdict::Allow(Reason::Committed)] {
             assert!(of_guard(verdict, true).is_none());
         }
-        assert!(of_guard(Verdict::Warn(Reason::Opened), true).is_none(), "a person decided");
+        assert!(of_guard(GuardVerdict::Warn(Reason::Opened), true).is_none(), "a person decided");
     }
 }

@@ -1,12 +1,12 @@
 //! What a change was answered: applied, rejected, or the file was not accepted.
 
-use super::Scene;
+use super::Context;
 use crate::{exit::Exit, out, render::failure};
 use lockkeeper_core::{
     ids::{LogIndex, RequestId, RolloutId},
     rollout::Reply,
 };
-use lockkeeper_proto::client::operator::Answer;
+use lockkeeper_proto::client::operator::ChangeAnswer;
 
 /// A committed change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,14 +23,14 @@ pub fn request_id() -> String {
 }
 
 /// The change, or the exit code after it was said why there is none; `refused` when the group did not take the file.
-pub fn applied(scene: &Scene, answer: Answer, refused: Exit) -> Result<Applied, Exit> {
+pub fn applied(context: &Context, answer: ChangeAnswer, refused: Exit) -> Result<Applied, Exit> {
     match answer {
-        Answer::Reply(Reply::Applied { index, rollout }) => Ok(Applied { index, rollout }),
-        Answer::Reply(Reply::Rejected(rejection)) => {
-            out::say(&failure::rejection(&rejection, scene.paint()));
+        ChangeAnswer::Reply(Reply::Applied { index, rollout }) => Ok(Applied { index, rollout }),
+        ChangeAnswer::Reply(Reply::Rejected(rejection)) => {
+            out::say(&failure::rejection(&rejection, context.paint()));
             Err(Exit::Rejected)
         }
-        Answer::Faults(text) => {
+        ChangeAnswer::Faults(text) => {
             out::say(&text);
             Err(refused)
         }

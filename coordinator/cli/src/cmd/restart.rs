@@ -1,6 +1,6 @@
 //! `lockkeeper agent restart`: starts this host's agent anew when the group can spare it, as after an update.
 
-use super::{Scene, parse};
+use super::{Context, parse};
 #[cfg(unix)]
 use crate::systemd::Systemd;
 #[cfg(windows)]
@@ -50,14 +50,14 @@ Example:
   lockkeeper agent restart
   lockkeeper agent restart --wait 10min";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     if !is_active(&args.unit)? {
         out::say(&format!("{} does not run: nothing to restart", args.unit));
         return Ok(Exit::Done);
     }
     let until = Instant::now() + Duration::from(args.wait);
     let mut said = String::new();
-    while let Some(why) = waits(scene).await {
+    while let Some(why) = waits(context).await {
         if Instant::now() >= until {
             out::say(&format!(
                 "blocked[LK7447] the agent is not restarted, and the old one keeps running: {why}\nwhat to do: \
@@ -80,7 +80,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         service::restart(args.unit.trim_end_matches(".service")).await.map_err(managed)?;
     }
-    back(scene, &args.unit).await
+    back(context, &args.unit).await
 }
 
 #[cfg(unix)]
@@ -96,9 +96,9 @@ fn is_active(unit: &str) -> Result<bool, CliError> {
 }
 
 /// What this agent has to wait for before it may stop; none if it may.
-async fn waits(scene: &Scene) -> Option<String> {
+async fn waits(context: &Context) -> Option<String> {
     let asked = async {
-        let session = scene.place.local()?;
+        let session = context.place.local()?;
         let leave = async |client: OperatorClient| match client.leave().await {
             // An agent, or a leader, of a build that gives no turns.
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
@@ -106,7 +106,7 @@ async fn waits(scene: &Scene) -> Option<String> {
         };
         match session.change("ask for permission to restart", leave).await? {
             Some(why) => Ok(why),
-            None => seen(scene).await,
+            None => seen(context).await,
         }
     };
     match asked.await {
@@ -118,14 +118,14 @@ async fn waits(scene: &Scene) -> Option<String> {
 }
 
 /// The group as this host's agent sees it; nobody else is asked.
-pub async fn own_view(scene: &Scene) -> Result<StatusView, CliError> {
+pub async fn own_view(context: &Context) -> Result<StatusView, CliError> {
     let look = async |client: OperatorClient| client.view(ViewKind::Status, false).await;
-    parse("status", &scene.place.local()?.change("read the status", look).await?)
+    parse("status", &context.place.local()?.change("read the status", look).await?)
 }
 
 /// The same judged from here, by what the agent shows of the group.
-async fn seen(scene: &Scene) -> Result<String, CliError> {
-    let view = own_view(scene).await?;
+async fn seen(context: &Context) -> Result<String, CliError> {
+    let view = own_view(context).await?;
     if view.stamp.stale {
         return Ok("this agent has no quorum".to_owned());
     }
@@ -141,10 +141,10 @@ async fn seen(scene: &Scene) -> Result<String, CliError> {
 }
 
 /// Waits until the new agent takes part in the group.
-async fn back(scene: &Scene, unit: &str) -> Result<Exit, CliError> {
+async fn back(context: &Context, unit: &str) -> Result<Exit, CliError> {
     let until = Instant::now() + BACK_WITHIN;
     loop {
-        let why = match own_view(scene).await {
+        let why = match own_view(context).await {
             Ok(view) if !view.stamp.stale => {
                 out::say(&format!(
                     "the agent of {} restarted and is connected to the cluster",

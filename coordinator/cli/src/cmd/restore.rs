@@ -1,6 +1,6 @@
 //! `lockkeeper restore`: the way back after the point of no return.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::rollout::loss::UNCOUNTED;
 use lockkeeper_proto::client::operator::OperatorClient;
@@ -50,13 +50,13 @@ fn rows(text: &str) -> Result<u64, String> {
     }
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let call = async |client: OperatorClient| {
         client.restore(id.clone(), args.reason.clone(), args.accept_loss, args.anyway).await
     };
-    let answer = scene.session()?.change("restore the backup", call).await?;
-    match reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("restore the backup", call).await?;
+    match reply::applied(context, answer, Exit::Error) {
         Ok(applied) => {
             let rollout = applied.rollout.map(|r| format!("rollout {r}: ")).unwrap_or_default();
             out::say(&format!(

@@ -1,6 +1,6 @@
 //! `lockkeeper rollback`.
 
-use super::{Scene, follow, parse_visible, reply};
+use super::{Context, follow, parse_visible, reply};
 use crate::{
     connect::Session,
     error::CliError,
@@ -66,8 +66,8 @@ Example:
 /// A migration is paused, then its login is removed, then the restore begins.
 const REQUESTS_MAX: usize = 4;
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let (session, to) = (scene.session()?, args.to.as_ref().map(ToString::to_string).unwrap_or_default());
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let (session, to) = (context.session()?, args.to.as_ref().map(ToString::to_string).unwrap_or_default());
     let json = session
         .look("check the rollback", async |client: OperatorClient| client.rollback_preview(to.clone()).await)
         .await?;
@@ -78,7 +78,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         render::rollback::text(&view, &Moment::system())
     })?;
     if args.approve {
-        return approve(scene, &session, &view, &args.reason).await;
+        return approve(context, &session, &view, &args.reason).await;
     }
     // The agent refuses by the same rule. Here it ends a dry run, spares the question, and covers agents up to 0.3.0.
     if !args.anyway && may_begin(&view).is_err() {
@@ -106,7 +106,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
                 .rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_rows(), args.anyway)
                 .await
         };
-        let applied = match reply::applied(scene, session.change("roll back", ask).await?, Exit::Error) {
+        let applied = match reply::applied(context, session.change("roll back", ask).await?, Exit::Error) {
             Ok(applied) => applied,
             Err(exit) => return Ok(exit),
         };
@@ -115,11 +115,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         if args.follow {
             return follow::follow(
-                scene,
+                context,
                 &session,
                 view.rollout,
                 applied.index,
-                follow::Format::for_reader(scene),
+                follow::Format::for_reader(context),
             )
             .await;
         }
@@ -136,7 +136,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 async fn approve(
-    scene: &Scene,
+    context: &Context,
     session: &Session,
     view: &RollbackView,
     reason: &str,
@@ -149,7 +149,8 @@ async fn approve(
     let ask = async |client: OperatorClient| {
         client.approve_rollback(id.clone(), view.rollout.0, reason.to_owned()).await
     };
-    if let Err(exit) = reply::applied(scene, session.change("approve the rollback", ask).await?, Exit::Error)
+    if let Err(exit) =
+        reply::applied(context, session.change("approve the rollback", ask).await?, Exit::Error)
     {
         return Ok(exit);
     }

@@ -4,7 +4,7 @@ mod report;
 #[cfg(windows)]
 mod windows;
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -22,7 +22,7 @@ use lockkeeper_database::{
     self_test::{Extras, Observer, Section},
 };
 use lockkeeper_platform::signal::{SignalKind, signal};
-use report::Report;
+use report::SelfTestOutput;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -106,13 +106,13 @@ impl Observer for Terminal {
     }
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let mut databases = BTreeMap::new();
     if let Some(file) = &args.file {
         match read_databases(&file.display().to_string(), &read_text(file)?) {
             Ok(all) => databases = chosen(all, args.database.as_ref(), file)?,
             Err(report) => {
-                out::say(&faults::text(&report, scene.style));
+                out::say(&faults::text(&report, context.style));
                 return Ok(Exit::Error);
             }
         }
@@ -150,7 +150,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         out::say("The self-test did not clean up. Run it again to remove what is left.");
         return Ok(Exit::Interrupted);
     };
-    let report = Report::new(sections, interrupted);
+    let report = SelfTestOutput::new(sections, interrupted);
     let text = if args.json { report.json() } else { report.text() };
     out::data(&text)?;
     if let Some(path) = &args.output {

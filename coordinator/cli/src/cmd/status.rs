@@ -1,7 +1,7 @@
 //! `lockkeeper status`.
 
-use super::{Scene, follow, pending, show};
-use crate::{args::Reading, error::CliError, exit::Exit, render};
+use super::{Context, follow, pending, show};
+use crate::{args::ViewOptions, error::CliError, exit::Exit, render};
 use lockkeeper_core::{ids::LogIndex, view::StatusView};
 use lockkeeper_proto::client::operator::ViewKind;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use std::time::Duration;
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
-    reading: Reading,
+    reading: ViewOptions,
     /// Explain what has failed or is waiting, and what you can do about it.
     #[arg(long, conflicts_with = "watch")]
     why: bool,
@@ -37,20 +37,21 @@ Example:
 /// How long the leader's word is waited for: an election and a forward. Without a quorum any agent's word must do.
 const FRESH_WITHIN: Duration = Duration::from_secs(3);
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let session = scene.session()?;
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let session = context.session()?;
     if args.watch {
-        let format = if args.reading.json { follow::Format::Json } else { follow::Format::for_reader(scene) };
-        return follow::active(scene, &session, format).await;
+        let format =
+            if args.reading.json { follow::Format::Json } else { follow::Format::for_reader(context) };
+        return follow::active(context, &session, format).await;
     }
     let json = session.view(ViewKind::Status, args.reading.linearizable).await?;
-    let paint = scene.paint();
+    let paint = context.paint();
     let waiting = if args.reading.json { None } else { pending::summary(&session).await };
     show("status", &json, args.reading.json, |view: &StatusView, moment| {
         let text = if args.why {
             render::why::text(view, moment, paint)
         } else {
-            render::status::text(view, moment, paint, scene.verbose)
+            render::status::text(view, moment, paint, context.verbose)
         };
         waiting.unwrap_or_default() + &text
     })

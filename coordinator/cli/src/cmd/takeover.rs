@@ -1,6 +1,6 @@
 //! `lockkeeper takeover`: another member takes up the upgrade of a database whose upgrader was lost or failed.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::ids::{DatabaseName, MemberName};
 use lockkeeper_proto::client::operator::OperatorClient;
@@ -44,25 +44,25 @@ Example:
   lockkeeper takeover main --restore-first --reason 'n2 lost its power supply'";
 
 /// A tool that ended well and was judged `touched` would be judged so again.
-const SAME_JUDGE: &str = "the next attempt is checked against the same plan. If schema.query or schema.after is wrong: \
+const SAME_CHECK: &str = "the next attempt is checked against the same plan. If schema.query or schema.after is wrong: \
              lockkeeper pause now, correct the cluster file, then lockkeeper plan --amend";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let to = args.to.as_ref().map(ToString::to_string).unwrap_or_default();
     let call = async |client: OperatorClient| {
         let (database, reason) = (args.database.to_string(), args.reason.clone());
         client.takeover(id.clone(), database, to.clone(), args.restore_first, reason).await
     };
-    let answer = scene.session()?.change("take the upgrade over", call).await?;
-    match reply::applied(scene, answer, Exit::Error) {
+    let answer = context.session()?.change("take the upgrade over", call).await?;
+    match reply::applied(context, answer, Exit::Error) {
         Ok(_) => {
             out::say(&format!(
                 "the upgrade of {} continues; follow with: lockkeeper status --watch",
                 args.database
             ));
             if args.restore_first {
-                out::say(SAME_JUDGE);
+                out::say(SAME_CHECK);
             }
             Ok(Exit::Done)
         }

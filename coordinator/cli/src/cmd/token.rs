@@ -1,6 +1,6 @@
 //! `lockkeeper token create`.
 
-use super::{Scene, reply};
+use super::{Context, reply};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -47,7 +47,7 @@ Example:
   lockkeeper token create n2 -o n2.token
   scp n2.token n2: && ssh n2 lockkeeper join --token-file n2.token --config /etc/lockkeeper/agent.toml";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let Command::Create { name, valid, output } = args.command;
     // Before one is made: it is shown once, and would be lost.
     if let Some(path) = output.as_ref().filter(|path| path.exists()) {
@@ -56,7 +56,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let create =
         async |client: OperatorClient| client.token_create(id.clone(), name.to_string(), valid.into()).await;
-    let (token, expires) = scene.session()?.change("make a join token", create).await?;
+    let (token, expires) = context.session()?.change("make a join token", create).await?;
     match &output {
         Some(path) => write_text(path, &format!("{token}\n"), 0o600, Existing::Keep)?,
         None => out::data(&token)?,

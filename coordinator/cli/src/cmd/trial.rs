@@ -4,7 +4,7 @@ mod database_url;
 mod local;
 mod until;
 
-use super::{Scene, parse_visible};
+use super::{Context, parse_visible};
 use crate::{
     connect::Session,
     error::CliError,
@@ -115,11 +115,11 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long a host may be silent before its trial is left to itself.
 const SILENT_MAX: u32 = 60;
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     if args.local.local {
-        return local::run(scene, args).await;
+        return local::run(context, args).await;
     }
-    let session = scene.session()?;
+    let session = context.session()?;
     let wish = args.options.request(args.to.clone().unwrap_or_default());
     if args.to.is_some() && !args.json {
         out::say("running the preflight checks");
@@ -136,11 +136,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         return output(&session, &tried).await;
     }
     if args.to.is_none() {
-        return shown(scene, &tried, args.json, Exit::Done);
+        return shown(context, &tried, args.json, Exit::Done);
     }
     let (ended, broken_off) = followed(&session, tried, args.json).await?;
     let exit = if broken_off { Exit::Interrupted } else { exit(&ended) };
-    shown(scene, &ended, args.json, exit)
+    shown(context, &ended, args.json, exit)
 }
 
 /// Sends the first request, which may include the preflight checks. Returns JSON, or why it was refused.
@@ -216,12 +216,12 @@ pub fn exit(tried: &Tried) -> Exit {
     }
 }
 
-fn shown(scene: &Scene, tried: &Tried, as_json: bool, exit: Exit) -> Result<Exit, CliError> {
+fn shown(context: &Context, tried: &Tried, as_json: bool, exit: Exit) -> Result<Exit, CliError> {
     if as_json {
         // Plain data with text keys always serialises.
         out::data(&serde_json::to_string_pretty(tried).unwrap_or_default())?;
     } else {
-        out::view(&render::trial::text(tried, scene.paint()))?;
+        out::view(&render::trial::text(tried, context.paint()))?;
     }
     Ok(exit)
 }

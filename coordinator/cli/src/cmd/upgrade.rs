@@ -7,7 +7,7 @@ mod prepare;
 mod rolling;
 mod start_time;
 
-use super::{Scene, apply, follow, pending, status, trial};
+use super::{Context, apply, follow, pending, status, trial};
 use crate::{
     connect::Session,
     error::CliError,
@@ -104,15 +104,15 @@ impl From<CliError> for Stop {
 
 /// One run of the command.
 struct Upgrade<'a> {
-    scene: &'a Scene,
+    context: &'a Context,
     session: Session,
     args: Args,
     /// Set by the checks, and asked before a trial.
     space_question: std::sync::OnceLock<String>,
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let upgrade = Upgrade { scene, session: scene.session()?, args, space_question: Default::default() };
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let upgrade = Upgrade { context, session: context.session()?, args, space_question: Default::default() };
     out::divert(upgrade.args.json);
     let ending = upgrade.run().await;
     out::divert(false);
@@ -135,9 +135,9 @@ impl Upgrade<'_> {
             Err(Stop::Refused(exit, reason)) => return Ok(Ending::not_started(to, exit, reason)),
             Err(Stop::Error(error)) => return Err(error),
         };
-        let format = if *json { follow::Format::Lines } else { follow::Format::for_reader(self.scene) };
+        let format = if *json { follow::Format::Lines } else { follow::Format::for_reader(self.context) };
         let until = if *no_wait && at.is_some() { follow::Until::Staged } else { follow::Until::End };
-        let (exit, last) = follow::outcome(self.scene, &self.session, started, format, until).await?;
+        let (exit, last) = follow::outcome(self.context, &self.session, started, format, until).await?;
         Ok(Ending::of(to, started.0, exit, last.as_ref()))
     }
 
@@ -159,7 +159,7 @@ impl Upgrade<'_> {
         }
         self.heading("Rollout");
         let start =
-            apply::start(self.scene, &self.session, &file, false, &skip, self.args.at, prepare::PATIENCE);
+            apply::start(self.context, &self.session, &file, false, &skip, self.args.at, prepare::PATIENCE);
         let started =
             interruptible("The rollout may have started; check with: lockkeeper status", start).await?;
         started.map_err(|exit| {
@@ -201,7 +201,12 @@ impl Upgrade<'_> {
             ));
             return Ok(Some((RolloutId(rollout.id), status::floor(&view))));
         }
-        out::view(&render::status::text(&view, &Moment::system(), self.scene.paint(), self.scene.verbose))?;
+        out::view(&render::status::text(
+            &view,
+            &Moment::system(),
+            self.context.paint(),
+            self.context.verbose,
+        ))?;
         if same {
             return Err(Exit::Halted.into());
         }
@@ -228,7 +233,7 @@ impl Upgrade<'_> {
                 if tried { interruptible(NOT_STARTED, pending::open(&self.session)).await? } else { None };
             let waiting = again.filter(|again| again.plan == waiting.plan).unwrap_or(waiting);
             self.heading("Plan (submitted earlier)");
-            pending::show(self.scene, &waiting, &plan)?;
+            pending::show(self.context, &waiting, &plan)?;
             return Ok(Some((plan, waiting.file)));
         }
         out::say(&format!(
@@ -263,7 +268,7 @@ impl Upgrade<'_> {
     }
 
     fn heading(&self, text: &str) {
-        out::say(&format!("\n{}", self.scene.paint().strong(&format!("==> {text}"))));
+        out::say(&format!("\n{}", self.context.paint().strong(&format!("==> {text}"))));
     }
 
     /// The words that run this upgrade again.
@@ -289,7 +294,7 @@ impl Upgrade<'_> {
         let commands: Vec<(String, String)> = [again]
             .into_iter()
             .chain(others)
-            .map(|(words, effect)| (self.scene.place.command(&words), effect.to_owned()))
+            .map(|(words, effect)| (self.context.place.command(&words), effect.to_owned()))
             .collect();
         let state = format!("{cause} {NOT_STARTED}");
         out::say(&format!("\n{}\n{}", state.trim_start(), render::halt::command_list(&commands).join("\n")));

@@ -1,21 +1,21 @@
 //! What `setup` changes on a host. Each change is in the record before, or as soon as, it is there.
 
 use super::{
-    Change, Waiting,
+    HostChange, Waiting,
     agent::{self, command},
     containers, database, look,
-    record::{self, APPLIED, DIRECTORY, PROGRAM, Record, SECRETS, SETTINGS, UNIT, WAITING, about},
+    record::{self, APPLIED, DIRECTORY, PROGRAM, SECRETS, SETTINGS, SetupRecord, UNIT, WAITING, about},
 };
 use crate::{
     cmd::hold,
-    systemd::{Systemd, drop_in::Guard, guards},
+    systemd::{Systemd, drop_in::GuardCommand, guards},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
 use lockkeeper_core::compose::GUARD_UNIT;
 use lockkeeper_discover::PackageKind;
 use lockkeeper_platform::fs as platform;
-use lockkeeper_setup::{Family, Upstream, removal::Entry};
+use lockkeeper_setup::{Family, Upstream, removal::RecordEntry};
 use std::{fs, path::Path};
 
 const SERVICE: &str = include_str!("../../../../deploy/sample/lockkeeper.service");
@@ -36,11 +36,11 @@ fn directories() -> Result<(), String> {
     record::directory(DIRECTORY, 0o755).and_then(|()| record::directory(SECRETS, 0o700))
 }
 
-async fn program(record: &Record) -> Result<(), String> {
-    record.add_if_new(&Entry::Unit, UNIT)?;
-    record.add_if_new(&Entry::Program, PROGRAM)?;
+async fn program(record: &SetupRecord) -> Result<(), String> {
+    record.add_if_new(&RecordEntry::Unit, UNIT)?;
+    record.add_if_new(&RecordEntry::Program, PROGRAM)?;
     if !has_group().await? {
-        record.add(&Entry::Group)?;
+        record.add(&RecordEntry::Group)?;
         command(&["groupadd", "--system", "lockkeeper"]).await?;
     }
     record::write(UNIT, SERVICE, 0o644)?;
@@ -55,13 +55,13 @@ async fn program(record: &Record) -> Result<(), String> {
     command(&["systemctl", "daemon-reload"]).await
 }
 
-async fn package(record: &Record, kind: PackageKind, encoded: &str) -> Result<(), String> {
+async fn package(record: &SetupRecord, kind: PackageKind, encoded: &str) -> Result<(), String> {
     record::directory(WAITING, 0o700)?;
     let file = format!("{WAITING}/lockkeeper.{}", kind.word());
     fs::write(&file, STANDARD.decode(encoded).map_err(|error| error.to_string())?).map_err(about(&file))?;
-    record.add(&Entry::Package(kind.word().to_owned()))?;
+    record.add(&RecordEntry::Package(kind.word().to_owned()))?;
     if !has_group().await? {
-        record.add(&Entry::Group)?;
+        record.add(&RecordEntry::Group)?;
     }
     let installer = match kind {
         PackageKind::Deb => Some(&["apt-get", "-q", "-y", "-o", "DPkg::Lock::Timeout=100", "install"][..]),
@@ -73,9 +73,9 @@ async fn package(record: &Record, kind: PackageKind, encoded: &str) -> Result<()
     installed.and_then(|()| directories())
 }
 
-async fn guard(record: &Record, unit: &str) -> Result<(), String> {
+async fn guard(record: &SetupRecord, unit: &str) -> Result<(), String> {
     let service = look::service(unit)?;
-    record.add(&Entry::Guard(service.clone()))?;
+    record.add(&RecordEntry::Guard(service.clone()))?;
     if unit == GUARD_UNIT {
         return containers::enable().await;
     }
@@ -84,11 +84,11 @@ async fn guard(record: &Record, unit: &str) -> Result<(), String> {
     }
     // The installed build is too old to do it itself.
     let program = Tool::find("lockkeeper").ok_or("lockkeeper is not installed")?.display().to_string();
-    let guard = Guard { program, settings: SETTINGS.to_owned() };
+    let guard = GuardCommand { program, settings: SETTINGS.to_owned() };
     guards::enable(&Systemd::default(), &service, &guard).map(drop).map_err(|error| error.to_string())
 }
 
-async fn upstream(record: &Record, upstream: &Upstream, create: bool) -> Result<(), String> {
+async fn upstream(record: &SetupRecord, upstream: &Upstream, create: bool) -> Result<(), String> {
     let enabled = async {
         let nginx = Nginx::new(&upstream.name, &upstream.command)?;
         match upstream.only_server.as_ref().filter(|_| create) {
@@ -97,13 +97,19 @@ async fn upstream(record: &Record, upstream: &Upstream, create: bool) -> Result<
         }
     };
     enabled.await.map_err(|failure| failure.to_string())?;
-    record.add(&Entry::Upstream(upstream.name.clone()))
+    record.add(&RecordEntry::Upstream(upstream.name.clone()))
 }
 
-async fn start(record: &Record) -> Result<(), String> {
+async fn start(record: &SetupRecord) -> Result<(), String> {
     // A removal that broke off is called off.
     record.forget(|entry| {
-        matches!(entry, Entry::RemovalBegun | Entry::DatabaseDone | Entry::LoginStays | Entry::Kept(_))
+        matches!(
+            entry,
+            RecordEntry::RemovalBegun
+                | RecordEntry::DatabaseDone
+                | RecordEntry::LoginStays
+                | RecordEntry::Kept(_)
+        )
     })?;
     record::remove(APPLIED)?;
     command(&["systemctl", "enable", "lockkeeper"]).await?;
@@ -125,30 +131,30 @@ async fn cluster_file(text: &str, profile: Option<&str>) -> Result<(), String> {
     agent::destroy(&directory).await.and(applied)
 }
 
-pub async fn make(change: Change) -> Result<(), String> {
-    let record = &Record::default();
+pub async fn make(change: HostChange) -> Result<(), String> {
+    let record = &SetupRecord::default();
     match change {
-        Change::Program => program(record).await,
-        Change::Package(kind, encoded) => package(record, kind, &encoded).await,
-        Change::Secret { name, text } => {
+        HostChange::Program => program(record).await,
+        HostChange::Package(kind, encoded) => package(record, kind, &encoded).await,
+        HostChange::Secret { name, text } => {
             let path = Path::new(SECRETS).join(&name);
-            record.add_if_new(&Entry::Secret(name), &path)?;
+            record.add_if_new(&RecordEntry::Secret(name), &path)?;
             directories().and_then(|()| record::write(path, &format!("{text}\n"), 0o600))
         }
-        Change::Settings(text) => {
-            record.add_if_new(&Entry::Settings, SETTINGS)?;
+        HostChange::Settings(text) => {
+            record.add_if_new(&RecordEntry::Settings, SETTINGS)?;
             directories().and_then(|()| record::write(SETTINGS, &text, 0o644))
         }
-        Change::Guard(unit) => guard(record, &unit).await,
-        Change::Upstream { upstream: wanted, create } => upstream(record, &wanted, create).await,
-        Change::Hold(holder) => {
-            hold::set(&holder, true, false).await.map_err(|failure| failure.to_string())?;
-            record.add(&Entry::Hold(holder))
+        HostChange::Guard(unit) => guard(record, &unit).await,
+        HostChange::Upstream { upstream: wanted, create } => upstream(record, &wanted, create).await,
+        HostChange::Hold(target) => {
+            hold::set(&target, true, false).await.map_err(|failure| failure.to_string())?;
+            record.add(&RecordEntry::Hold(target))
         }
-        Change::Rules(port, lines) => {
+        HostChange::Rules(port, lines) => {
             database::add_rules(&Administrator::new(Family::Postgres, port), record, &lines).await
         }
-        Change::Login(server, sql) => {
+        HostChange::Login(server, sql) => {
             database::create_login(
                 &Administrator::new(server.dialect, server.port).inside(&server.service),
                 record,
@@ -156,12 +162,12 @@ pub async fn make(change: Change) -> Result<(), String> {
             )
             .await
         }
-        Change::Start => start(record).await,
-        Change::Restart => {
+        HostChange::Start => start(record).await,
+        HostChange::Restart => {
             command(&["systemctl", "restart", "lockkeeper"]).await?;
             agent::gathered(0).await
         }
-        Change::Found { cluster, member } => {
+        HostChange::Found { cluster, member } => {
             let place = agent::fresh(&Waiting::Founding.directory())?;
             let root = format!("{place}/{cluster}-root.pem");
             agent::run(&[
@@ -178,15 +184,15 @@ pub async fn make(change: Change) -> Result<(), String> {
             .await
             .map(drop)
         }
-        Change::ClusterFile { text, profile } => cluster_file(&text, profile.as_deref()).await,
-        Change::Join(token) => {
+        HostChange::ClusterFile { text, profile } => cluster_file(&text, profile.as_deref()).await,
+        HostChange::Join(token) => {
             agent::lockkeeper(&["join", "--token-file", "-"]).input(token + "\n").printed().await.map(drop)
         }
-        Change::Person { name, role } => {
+        HostChange::Person { name, role } => {
             let place = agent::fresh(&Waiting::Person(name.clone()).directory())?;
             agent::run(&["operator", "create", &name, "--role", &role, "-o", &place]).await.map(drop)
         }
-        Change::Renew(name) => agent::run(&["operator", "renew", &name]).await.map(drop),
-        Change::Fetched(waiting) => agent::destroy(&waiting.directory()).await,
+        HostChange::Renew(name) => agent::run(&["operator", "renew", &name]).await.map(drop),
+        HostChange::Fetched(waiting) => agent::destroy(&waiting.directory()).await,
     }
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use lockkeeper_adapters::{compose::services::data_root, spawn::Tool};
 use lockkeeper_core::compose::GUARD_UNIT;
-use lockkeeper_setup::Application;
+use lockkeeper_setup::ApplicationUnit;
 
 const SAMPLE: &str = include_str!("../../../../deploy/sample/lockkeeper-containers.service");
 const SAMPLE_ROOT: &str = "/var/lib/docker";
@@ -15,9 +15,9 @@ fn file() -> String {
     format!("/etc/systemd/system/{GUARD_UNIT}")
 }
 
-pub async fn standing() -> Result<Application, String> {
+pub async fn standing() -> Result<ApplicationUnit, String> {
     let is_enabled = agent::tool(&["systemctl", "is-enabled", "--quiet", GUARD_UNIT]).succeeds().await?;
-    Ok(if is_enabled { Application::Guarded } else { Application::Unguarded })
+    Ok(if is_enabled { ApplicationUnit::Guarded } else { ApplicationUnit::Unguarded })
 }
 
 pub async fn enable() -> Result<(), String> {

@@ -1,11 +1,11 @@
 //! Lockkeeper's login and access rules on the database server of this host.
 
-use super::record::{Record, about};
+use super::record::{SetupRecord, about};
 use lockkeeper_adapters::survey::sql::Administrator;
 use lockkeeper_core::spec::TEMPORARY_GROUP;
 use lockkeeper_discover::CREATE_TEMPORARY_GROUP;
 use lockkeeper_platform::fs as platform;
-use lockkeeper_setup::{DatabaseSeen, Family, removal::Entry};
+use lockkeeper_setup::{DatabaseSeen, Family, removal::RecordEntry};
 use std::{fs, io::Write as _};
 
 const RELOAD: &str = "select pg_reload_conf()";
@@ -79,16 +79,20 @@ pub async fn look(server: &Administrator, wanted: &[String]) -> Result<DatabaseS
 }
 
 /// Adds the lines that the file lacks. If the server then finds an error in it, they are taken out again.
-pub async fn add_rules(server: &Administrator, record: &Record, wanted: &[String]) -> Result<(), String> {
+pub async fn add_rules(
+    server: &Administrator,
+    record: &SetupRecord,
+    wanted: &[String],
+) -> Result<(), String> {
     let (file, mut entries) = (Rules::read(server).await?, Vec::new());
     let mut bytes = file.bytes.clone();
     if bytes.last().is_some_and(|last| *last != b'\n') {
         bytes.push(b'\n');
-        entries.push(Entry::LineEnd(server.port));
+        entries.push(RecordEntry::LineEnd(server.port));
     }
     for rule in wanted.iter().filter(|rule| !file.has(rule)) {
         bytes.extend(format!("{rule}\n").bytes());
-        entries.push(Entry::Rule(server.port, rule.clone()));
+        entries.push(RecordEntry::Rule(server.port, rule.clone()));
     }
     let checked = async {
         file.write(&bytes)?;
@@ -109,12 +113,13 @@ pub async fn add_rules(server: &Administrator, record: &Record, wanted: &[String
     server.run("", RELOAD).await.map(drop)
 }
 
-pub async fn remove_rule(server: &Administrator, record: &Record, rule: &str) -> Result<(), String> {
+pub async fn remove_rule(server: &Administrator, record: &SetupRecord, rule: &str) -> Result<(), String> {
     let (file, entries) = (Rules::read(server).await?, record.entries()?);
     let mut bytes = Vec::from_iter(file.lines().filter(|line| !is_rule(line, rule)).flatten().copied());
-    let own = entries.iter().filter(|entry| matches!(entry, Entry::Rule(port, _) if *port == server.port));
+    let own =
+        entries.iter().filter(|entry| matches!(entry, RecordEntry::Rule(port, _) if *port == server.port));
     let is_last = own.count() == 1 && file.lines().next_back().is_some_and(|line| is_rule(line, rule));
-    if is_last && entries.contains(&Entry::LineEnd(server.port)) {
+    if is_last && entries.contains(&RecordEntry::LineEnd(server.port)) {
         bytes.pop();
     }
     file.write(&bytes)?;
@@ -122,7 +127,7 @@ pub async fn remove_rule(server: &Administrator, record: &Record, rule: &str) ->
         server.run("", &format!("drop role if exists {TEMPORARY_GROUP}")).await?;
     }
     server.run("", RELOAD).await?;
-    record.forget(|entry| *entry == Entry::Rule(server.port, rule.to_owned()))
+    record.forget(|entry| *entry == RecordEntry::Rule(server.port, rule.to_owned()))
 }
 
 /// Clients repeat a statement that has failed, and servers parts of it.
@@ -134,14 +139,14 @@ fn without_secrets(text: &str) -> String {
     Vec::from_iter(pieces).join("'")
 }
 
-fn login_entry(server: &Administrator) -> Entry {
+fn login_entry(server: &Administrator) -> RecordEntry {
     match server.service.as_str() {
-        "" => Entry::Login(server.family, server.port),
-        service => Entry::ServiceLogin(server.family, service.to_owned()),
+        "" => RecordEntry::Login(server.family, server.port),
+        service => RecordEntry::ServiceLogin(server.family, service.to_owned()),
     }
 }
 
-pub async fn create_login(server: &Administrator, record: &Record, sql: &str) -> Result<(), String> {
+pub async fn create_login(server: &Administrator, record: &SetupRecord, sql: &str) -> Result<(), String> {
     // The statements might change the password of a login that somebody has created meanwhile.
     if !logins(server).await?.is_empty() {
         return Ok(());
@@ -154,7 +159,7 @@ pub async fn create_login(server: &Administrator, record: &Record, sql: &str) ->
     record.add(&login_entry(server))
 }
 
-pub async fn remove_login(server: &Administrator, record: &Record) -> Result<(), String> {
+pub async fn remove_login(server: &Administrator, record: &SetupRecord) -> Result<(), String> {
     if server.family == Family::Postgres {
         // It owns the copies that stay, and extensions that a rollback has restored.
         for name in server.run("", DEPENDENT).await? {

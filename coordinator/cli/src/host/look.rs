@@ -1,7 +1,7 @@
 //! What `setup` finds on a host.
 
 use super::{
-    Found, Waiting, agent, checksum, database,
+    HostFacts, Waiting, agent, checksum, database,
     record::{self, SECRETS, SETTINGS, WAITING},
 };
 use crate::{
@@ -12,7 +12,9 @@ use crate::{
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
 use lockkeeper_agent::settings::{DATA, SOCKET};
 use lockkeeper_discover::PackageKind;
-use lockkeeper_setup::{Application, Database, Host, HostSeen, Upstream, data_directory as named_directory};
+use lockkeeper_setup::{
+    ApplicationUnit, Database, Host, HostSeen, Upstream, data_directory as named_directory,
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -36,27 +38,27 @@ pub fn service(unit: &str) -> Result<String, String> {
     Ok(shown.text("Triggers").to_owned())
 }
 
-async fn application(unit: &str) -> Result<Application, String> {
+async fn application(unit: &str) -> Result<ApplicationUnit, String> {
     if unit == lockkeeper_core::compose::GUARD_UNIT {
         return super::containers::standing().await;
     }
     let manager = Systemd::default().manager;
     let facts = |unit: &str| manager.unit(unit).map_err(|refusal| CliError::from(refusal).to_string());
     if facts(unit)?.load != "loaded" {
-        return Ok(Application::Missing);
+        return Ok(ApplicationUnit::Missing);
     }
     let service = service(unit)?;
     if manager.lacks_guard(&service).is_some() {
-        return Ok(Application::Unguarded);
+        return Ok(ApplicationUnit::Unguarded);
     }
     Ok(if facts(&service)?.guarded {
         // Until it reloads, systemd remembers a unit that was deleted.
         let is_whole = agent::tool(&["systemctl", "cat", &format!("{PREFIX}{service}")]).succeeds().await?;
-        if is_whole { Application::Guarded } else { Application::Unguarded }
+        if is_whole { ApplicationUnit::Guarded } else { ApplicationUnit::Unguarded }
     } else if agent::knows(&["guard", "update"]).await || Tool::find("lockkeeper").is_none() {
-        Application::Unguarded
+        ApplicationUnit::Unguarded
     } else {
-        Application::OldGuard
+        ApplicationUnit::OldGuard
     })
 }
 
@@ -109,10 +111,10 @@ async fn installation() -> Result<HostSeen, String> {
 }
 
 /// `server` is the database server, if that runs here.
-pub async fn host(host: &Host, server: Option<&Database>) -> Result<Found, String> {
+pub async fn host(host: &Host, server: Option<&Database>) -> Result<HostFacts, String> {
     let takes = [(PackageKind::Deb, "dpkg"), (PackageKind::Rpm, "rpm")].into_iter();
     let takes = takes.filter_map(|(kind, tool)| Tool::find(tool).map(|_| kind)).collect();
-    let found = Found { machine: std::env::consts::ARCH.to_owned(), takes, ..Found::default() };
+    let found = HostFacts { machine: std::env::consts::ARCH.to_owned(), takes, ..HostFacts::default() };
     if !Systemd::default().runs() {
         return Ok(found);
     }
@@ -123,10 +125,10 @@ pub async fn host(host: &Host, server: Option<&Database>) -> Result<Found, Strin
     for wanted in &host.upstreams {
         upstream(&mut seen, wanted).await?;
     }
-    for holder in &host.holders {
+    for target in &host.hold_targets {
         // One that cannot be asked is tried last, which tells why.
-        if hold::set(holder, true, true).await.is_ok_and(|files| files.is_empty()) {
-            seen.holders.insert(holder.clone());
+        if hold::set(target, true, true).await.is_ok_and(|files| files.is_empty()) {
+            seen.hold_targets.insert(target.clone());
         }
     }
     if let Some(server) = server {
@@ -138,5 +140,5 @@ pub async fn host(host: &Host, server: Option<&Database>) -> Result<Found, Strin
             .await,
         );
     }
-    Ok(Found { seen, systemd: true, ..found })
+    Ok(HostFacts { seen, systemd: true, ..found })
 }

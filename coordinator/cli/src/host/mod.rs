@@ -1,5 +1,5 @@
-//! Work on another host. `discover` and `setup` start this program there as `lockkeeper host`, as root. They send it a [`Request`]
-//! on each line, and it answers each with a line: JSON of a `Result` whose error is a [`Refusal`].
+//! Work on another host. `discover` and `setup` start this program there as `lockkeeper host`, as root. They send it a [`HostRequest`]
+//! on each line, and it answers each with a line: JSON of a `Result` whose error is a [`HostRefusal`].
 //!
 //! Both ends are the same release, so none of this is a format that has to last.
 
@@ -32,11 +32,11 @@ pub use error::{HostError, together};
 pub use serve::serve;
 pub use ssh::Remotes;
 
-use lockkeeper_core::leftovers::{Places, Server};
+use lockkeeper_core::leftovers::{FencingServer, Places};
 use lockkeeper_discover::{PackageKind, Questions};
 use lockkeeper_setup::{
-    Database, Family, Holder, Host, HostSeen, Upstream,
-    removal::{Entry, Traces},
+    Database, Family, HoldTarget, Host, HostSeen, Upstream,
+    removal::{RecordEntry, Traces},
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -44,10 +44,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a host is asked. Not `Debug`: it may hold a secret.
 #[derive(Serialize, Deserialize)]
-pub enum Request {
+pub enum HostRequest {
     /// Answers a `Survey`.
     Observe(Observation),
-    /// Answers [`Found`], with the database server if that runs there.
+    /// Answers [`HostFacts`], with the database server if that runs there.
     Look(Box<(Host, Option<Database>)>),
     /// Answers what the host's agent prints as JSON.
     View(View),
@@ -56,10 +56,10 @@ pub enum Request {
     /// Answers name and text of each file.
     Fetch(Waiting),
     /// Answers nothing.
-    Change(Change),
+    Change(HostChange),
     /// Answers `cluster show --json` if there is any, also once the agents are stopped.
     Applied,
-    /// Answers [`Left`].
+    /// Answers [`HostInventory`].
     Traces {
         places: Places,
         /// The commands of the nginx that the cluster file names.
@@ -68,9 +68,9 @@ pub enum Request {
         ask_agent: bool,
     },
     /// Answers `ServerTraces`, after removing them if `clean`.
-    Server { server: Box<Server>, clean: bool },
+    Server { server: Box<FencingServer>, clean: bool },
     /// Answers nothing.
-    Undo(Undo),
+    Undo(HostUndo),
 }
 
 /// What `discover` asks.
@@ -85,7 +85,7 @@ pub enum Observation {
     /// Those of the database server with this port, and the name that leads to its container if it has one.
     Sessions(Family, u16, String),
     Database(Box<Questions>),
-    Responses(Vec<lockkeeper_discover::Request>),
+    Responses(Vec<lockkeeper_discover::HealthRequest>),
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -107,7 +107,7 @@ pub enum Waiting {
 
 /// What `setup` changes.
 #[derive(Serialize, Deserialize)]
-pub enum Change {
+pub enum HostChange {
     /// Installs the program that answers, with a unit.
     Program,
     /// Installs this package, which is in base64.
@@ -122,7 +122,7 @@ pub enum Change {
         upstream: Upstream,
         create: bool,
     },
-    Hold(Holder),
+    Hold(HoldTarget),
     /// Adds these lines to the `pg_hba.conf` of the server with this port.
     Rules(u16, Vec<String>),
     /// Runs these statements, unless the login exists.
@@ -150,13 +150,13 @@ pub enum Change {
 
 /// What `setup --remove` changes.
 #[derive(Serialize, Deserialize)]
-pub enum Undo {
+pub enum HostUndo {
     /// Adds to the record, and keeps the applied cluster file.
-    Note(Vec<Entry>, Option<String>),
+    Note(Vec<RecordEntry>, Option<String>),
     StopAgent,
     /// Its name, and the command of its nginx.
     Upstream(String, Vec<String>),
-    Entry(Entry),
+    Entry(RecordEntry),
     /// Lockkeeper's own directory of releases.
     Store(String),
     /// Its notes in the site's directory of releases.
@@ -167,7 +167,7 @@ pub enum Undo {
 
 /// Why a request was not carried out.
 #[derive(Serialize, Deserialize)]
-pub enum Refusal {
+pub enum HostRefusal {
     /// Another `setup` works on the host.
     Busy,
     Failed(String),
@@ -175,7 +175,7 @@ pub enum Refusal {
 
 /// A host, and what an installation has to know of it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Found {
+pub struct HostFacts {
     /// For the decisions.
     pub seen: HostSeen,
     /// Its processor.
@@ -188,7 +188,7 @@ pub struct Found {
 
 /// What Lockkeeper has on a host.
 #[derive(Serialize, Deserialize)]
-pub struct Left {
+pub struct HostInventory {
     /// For the decisions.
     pub traces: Traces,
     /// By upstream, the command of its nginx.

@@ -3,7 +3,7 @@
 use crate::files::{Existing, write_text};
 use lockkeeper_core::decode;
 use lockkeeper_platform::fs::DirBuilderExt as _;
-use lockkeeper_setup::removal::Entry;
+use lockkeeper_setup::removal::RecordEntry;
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -73,25 +73,25 @@ pub fn remove_empty<P: AsRef<Path>>(directories: impl IntoIterator<Item = P>) {
 }
 
 /// The file `setup-changes`. Lines that this release does not know stay as they are.
-pub struct Record(pub PathBuf);
+pub struct SetupRecord(pub PathBuf);
 
-impl Default for Record {
+impl Default for SetupRecord {
     fn default() -> Self {
         Self(Path::new(DIRECTORY).join("setup-changes"))
     }
 }
 
-impl Record {
-    pub fn entries(&self) -> Result<Vec<Entry>, String> {
-        Ok(read(&self.0)?.unwrap_or_default().lines().filter_map(Entry::parse).collect())
+impl SetupRecord {
+    pub fn entries(&self) -> Result<Vec<RecordEntry>, String> {
+        Ok(read(&self.0)?.unwrap_or_default().lines().filter_map(RecordEntry::parse).collect())
     }
 
-    pub fn add(&self, entry: &Entry) -> Result<(), String> {
+    pub fn add(&self, entry: &RecordEntry) -> Result<(), String> {
         let text = match read(&self.0)? {
             Some(text) => text,
             // A release that kept no record has been here.
             None if self.0.with_file_name("agent.toml").exists() => HEADING.to_owned(),
-            None => format!("{HEADING}{}\n", Entry::Complete.line()),
+            None => format!("{HEADING}{}\n", RecordEntry::Complete.line()),
         };
         if text.lines().any(|line| line == entry.line()) {
             return Ok(());
@@ -101,15 +101,15 @@ impl Record {
     }
 
     /// Adds it if this file is about to be made.
-    pub fn add_if_new(&self, entry: &Entry, path: impl AsRef<Path>) -> Result<(), String> {
+    pub fn add_if_new(&self, entry: &RecordEntry, path: impl AsRef<Path>) -> Result<(), String> {
         if path.as_ref().exists() { Ok(()) } else { self.add(entry) }
     }
 
-    pub fn forget(&self, which: impl Fn(&Entry) -> bool) -> Result<(), String> {
+    pub fn forget(&self, which: impl Fn(&RecordEntry) -> bool) -> Result<(), String> {
         let Some(text) = read(&self.0)? else { return Ok(()) };
-        let rest = text
-            .split_inclusive('\n')
-            .filter(|line| !Entry::parse(line.trim_end_matches('\n')).is_some_and(|entry| which(&entry)));
+        let rest = text.split_inclusive('\n').filter(|line| {
+            !RecordEntry::parse(line.trim_end_matches('\n')).is_some_and(|entry| which(&entry))
+        });
         let rest = String::from_iter(rest);
         if rest == text { Ok(()) } else { write(&self.0, &rest, 0o644) }
     }

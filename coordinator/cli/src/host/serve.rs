@@ -1,6 +1,6 @@
 //! `lockkeeper host`: answers requests until its input ends.
 
-use super::{Observation, Refusal, Request, agent, change, look, traces, undo};
+use super::{HostRefusal, HostRequest, Observation, agent, change, look, traces, undo};
 use crate::{error::CliError, exit::Exit, out, version::VERSION};
 use lockkeeper_adapters::{database_means, survey, survey::sql::Administrator};
 use lockkeeper_discover::{Arrival, Survey};
@@ -34,11 +34,13 @@ pub async fn serve() -> Result<Exit, CliError> {
     while let Ok(Some(line)) = requests.next_line().await {
         let answer = match serde_json::from_str(&line) {
             Ok(request) => Box::pin(answer(request)).await,
-            Err(_) => Err(Refusal::Failed(format!("lockkeeper {VERSION} there does not know this request"))),
+            Err(_) => {
+                Err(HostRefusal::Failed(format!("lockkeeper {VERSION} there does not know this request")))
+            }
         };
         // Whoever asks is root here.
         let answer = answer.map_err(|refusal| match refusal {
-            Refusal::Failed(why) => Refusal::Failed(lockkeeper_core::output::plain(&why)),
+            HostRefusal::Failed(why) => HostRefusal::Failed(lockkeeper_core::output::plain(&why)),
             other => other,
         });
         send(serde_json::json!(answer))?;
@@ -61,44 +63,44 @@ fn take_stdout() -> io::Result<impl Write> {
 }
 
 /// Excludes another `setup` while the result lives.
-async fn lock() -> Result<File, Refusal> {
-    let failed = |error| Refusal::Failed(format!("{LOCK}: {error}"));
+async fn lock() -> Result<File, HostRefusal> {
+    let failed = |error| HostRefusal::Failed(format!("{LOCK}: {error}"));
     let (file, began) =
         (File::options().append(true).create(true).mode(0o600).open(LOCK).map_err(failed)?, Instant::now());
     loop {
         match file.try_lock() {
             Ok(()) => return Ok(file),
-            Err(TryLockError::WouldBlock) if began.elapsed() > LOCK_WITHIN => return Err(Refusal::Busy),
+            Err(TryLockError::WouldBlock) if began.elapsed() > LOCK_WITHIN => return Err(HostRefusal::Busy),
             Err(TryLockError::WouldBlock) => tokio::time::sleep(Duration::from_millis(50)).await,
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
     }
 }
 
-async fn answer(request: Request) -> Result<Value, Refusal> {
-    fn json(answer: Result<impl Serialize, String>) -> Result<Value, Refusal> {
-        serde_json::to_value(answer.map_err(Refusal::Failed)?)
-            .map_err(|error| Refusal::Failed(error.to_string()))
+async fn answer(request: HostRequest) -> Result<Value, HostRefusal> {
+    fn json(answer: Result<impl Serialize, String>) -> Result<Value, HostRefusal> {
+        serde_json::to_value(answer.map_err(HostRefusal::Failed)?)
+            .map_err(|error| HostRefusal::Failed(error.to_string()))
     }
-    let _lock = if matches!(request, Request::Observe(_)) { None } else { Some(lock().await?) };
+    let _lock = if matches!(request, HostRequest::Observe(_)) { None } else { Some(lock().await?) };
     match request {
-        Request::Observe(observation) => json(Ok(Box::pin(observe(observation)).await)),
-        Request::Look(asked) => json(Box::pin(look::host(&asked.0, asked.1.as_ref())).await),
-        Request::View(view) => json(agent::view(view).await),
-        Request::Token(member) => json(agent::run(&["token", "create", &member]).await),
-        Request::Fetch(waiting) => json(agent::fetch(&waiting)),
-        Request::Change(asked) => json(Box::pin(change::make(asked)).await),
-        Request::Applied => json(traces::applied().await),
-        Request::Traces { places, nginx, ask_agent } => {
+        HostRequest::Observe(observation) => json(Ok(Box::pin(observe(observation)).await)),
+        HostRequest::Look(asked) => json(Box::pin(look::host(&asked.0, asked.1.as_ref())).await),
+        HostRequest::View(view) => json(agent::view(view).await),
+        HostRequest::Token(member) => json(agent::run(&["token", "create", &member]).await),
+        HostRequest::Fetch(waiting) => json(agent::fetch(&waiting)),
+        HostRequest::Change(asked) => json(Box::pin(change::make(asked)).await),
+        HostRequest::Applied => json(traces::applied().await),
+        HostRequest::Traces { places, nginx, ask_agent } => {
             json(Box::pin(traces::all(&places, nginx, ask_agent)).await)
         }
-        Request::Server { server, clean } => {
+        HostRequest::Server { server, clean } => {
             let means = database_means(look::data_directory(), Default::default());
             let found =
                 Box::pin(lockkeeper_database::dispatch::removal::traces(&server, &means, clean)).await;
             json(found.map_err(|refusal| refusal.to_string()))
         }
-        Request::Undo(asked) => json(Box::pin(undo::make(asked)).await),
+        HostRequest::Undo(asked) => json(Box::pin(undo::make(asked)).await),
     }
 }
 

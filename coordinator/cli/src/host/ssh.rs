@@ -1,6 +1,6 @@
 //! The way to the hosts: the system's own `ssh`, with the user's configuration, keys and known hosts. The host that the command runs on needs none.
 
-use super::{HostError, Refusal, Request};
+use super::{HostError, HostRefusal, HostRequest};
 use crate::{error::CliError, version::VERSION};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_discover::PackageKind;
@@ -213,14 +213,14 @@ impl Remotes {
     pub async fn ask_at<T: DeserializeOwned>(
         &self,
         (name, target): (&str, &str),
-        request: Request,
+        request: HostRequest,
         doing: &str,
     ) -> Result<T, HostError> {
         let line = Box::pin(self.exchange(name, target, request, doing)).await?;
         match serde_json::from_slice(&line) {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(Refusal::Failed(why))) => Err(HostError::on(name, doing, &why)),
-            Ok(Err(Refusal::Busy)) => {
+            Ok(Err(HostRefusal::Failed(why))) => Err(HostError::on(name, doing, &why)),
+            Ok(Err(HostRefusal::Busy)) => {
                 let why = "another `lockkeeper setup` has worked on this host for two minutes";
                 Err(HostError::on(name, doing, why).code("LK7303"))
             }
@@ -233,7 +233,7 @@ impl Remotes {
         &self,
         name: &str,
         target: &str,
-        request: Request,
+        request: HostRequest,
         doing: &str,
     ) -> Result<Vec<u8>, HostError> {
         let request = serde_json::to_string(&request)
@@ -257,7 +257,7 @@ impl Remotes {
     pub async fn ask<T: DeserializeOwned>(
         &self,
         host: &Host,
-        request: Request,
+        request: HostRequest,
         doing: &str,
     ) -> Result<T, HostError> {
         self.ask_at((host.name.as_str(), &host.ssh), request, doing).await

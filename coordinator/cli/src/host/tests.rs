@@ -2,24 +2,24 @@
 
 use super::{
     database::{add_rules, create_login, look, remove_login, remove_rule},
-    record::Record,
+    record::SetupRecord,
 };
 use lockkeeper_adapters::{database_means, survey::sql::Administrator};
 use lockkeeper_core::{
     cluster::read_cluster,
-    leftovers::{Server, ServerTraces},
+    leftovers::{FencingServer, ServerTraces},
     profile::ProfileCatalog,
 };
 use lockkeeper_kit::{mariadb, postgres};
-use lockkeeper_setup::{Family, removal::Entry};
+use lockkeeper_setup::{Family, removal::RecordEntry};
 use std::{fs, path::Path};
 
 struct Site {
     scratch: tempfile::TempDir,
     administrator: Administrator,
-    record: Record,
+    record: SetupRecord,
     /// Has the database `shop`.
-    server: Server,
+    server: FencingServer,
 }
 
 impl Site {
@@ -40,7 +40,7 @@ impl Site {
             password.display()
         );
         let (spec, _) = read_cluster("", &text, &ProfileCatalog::built_in()).unwrap();
-        let mut server = Server::all(&spec).remove(0);
+        let mut server = FencingServer::all(&spec).remove(0);
         server.access.instances = vec![format!("127.0.0.1:{port}")];
         let family = if engine == "postgres" { Family::Postgres } else { Family::Mysql };
         let administrator = Administrator {
@@ -49,7 +49,7 @@ impl Site {
             socket: Some(socket.display().to_string()),
             service: String::new(),
         };
-        Self { record: Record(scratch.path().join("changes")), scratch, administrator, server }
+        Self { record: SetupRecord(scratch.path().join("changes")), scratch, administrator, server }
     }
 
     async fn traces(&self, clean: bool) -> Option<ServerTraces> {
@@ -64,8 +64,8 @@ impl Site {
         create_login(&self.administrator, &self.record, sql).await
     }
 
-    fn changes(&self) -> Vec<Entry> {
-        self.record.entries().unwrap().into_iter().filter(|entry| *entry != Entry::Complete).collect()
+    fn changes(&self) -> Vec<RecordEntry> {
+        self.record.entries().unwrap().into_iter().filter(|entry| *entry != RecordEntry::Complete).collect()
     }
 
     /// While `wiki` shares the fencing table and `shop` is locked out.
@@ -107,7 +107,7 @@ async fn mariadb_is_prepared_and_cleaned() {
     assert_eq!((accounts(), site.changes()), (String::new(), vec![]));
     site.create(&format!("{login} grant all on *.* to lockkeeper@'%' with grant option;")).await.unwrap();
     site.create("alter user lockkeeper@'%' identified by 'another';").await.unwrap();
-    assert_eq!(site.changes(), [Entry::Login(Family::Mysql, port)]);
+    assert_eq!(site.changes(), [RecordEntry::Login(Family::Mysql, port)]);
 
     server.sql("", "create database shop; create database wiki; create database shop__failed_1_2; create database lk_trial_ab;
         create user lk_main_1_5, lk_main_1_9, lk_reporting; create definer = lk_main_1_9 view shop.v as select 1;
@@ -154,7 +154,7 @@ async fn postgres_is_prepared_and_cleaned() {
     assert_eq!((rules(), site.changes().len()), (before.clone(), 1));
     add_rules(administrator, record, &[old, new.clone()]).await.unwrap();
     assert_eq!(roles(), "lockkeeper\nlockkeeper_temporary");
-    let added = [Entry::LineEnd(server.port), Entry::Rule(server.port, new.clone())];
+    let added = [RecordEntry::LineEnd(server.port), RecordEntry::Rule(server.port, new.clone())];
     assert_eq!(site.changes()[1..], added, "a line that was there is not setup's");
     assert_eq!(
         look(administrator, &[new.clone(), "host b".into()]).await.unwrap().rules,

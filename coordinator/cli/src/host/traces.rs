@@ -1,10 +1,10 @@
 //! What `setup --remove` finds on a host.
 
 use super::{
-    Left, agent,
+    HostInventory, agent,
     change::has_group,
     look::data_directory,
-    record::{self, APPLIED, DIRECTORY, PROGRAM, Record, SECRETS, SETTINGS, UNIT},
+    record::{self, APPLIED, DIRECTORY, PROGRAM, SECRETS, SETTINGS, SetupRecord, UNIT},
 };
 use crate::systemd::{Systemd, drop_in::PREFIX, guards::standing};
 use lockkeeper_adapters::{
@@ -12,7 +12,7 @@ use lockkeeper_adapters::{
     spawn::{End, Tool},
 };
 use lockkeeper_core::{compose::GUARD_UNIT, leftovers::Places, view::StatusView};
-use lockkeeper_setup::removal::{AgentSeen, Entry, Traces, Why};
+use lockkeeper_setup::removal::{AgentSeen, RecordEntry, Traces, Why};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -42,27 +42,28 @@ pub async fn applied() -> Result<Option<String>, String> {
     }
 }
 
-async fn present() -> Result<BTreeSet<Entry>, String> {
-    let files = [(Entry::Settings, SETTINGS), (Entry::Unit, UNIT), (Entry::Program, PROGRAM)];
+async fn present() -> Result<BTreeSet<RecordEntry>, String> {
+    let files =
+        [(RecordEntry::Settings, SETTINGS), (RecordEntry::Unit, UNIT), (RecordEntry::Program, PROGRAM)];
     let mut all = BTreeSet::from_iter(
         files.into_iter().filter(|(_, path)| Path::new(path).is_file()).map(|(entry, _)| entry),
     );
-    all.extend(record::secrets()?.into_iter().map(Entry::Secret));
-    all.extend(has_group().await?.then_some(Entry::Group));
+    all.extend(record::secrets()?.into_iter().map(RecordEntry::Secret));
+    all.extend(has_group().await?.then_some(RecordEntry::Group));
     if Tool::find("dpkg-query").is_some() {
         let status =
             Tool::new(["dpkg-query", "-W", "-f", "${db:Status-Status}", "lockkeeper"]).found(1).await?;
         all.extend(
-            status.filter(|status| status != "not-installed").map(|_| Entry::Package("deb".to_owned())),
+            status.filter(|status| status != "not-installed").map(|_| RecordEntry::Package("deb".to_owned())),
         );
     }
     // Where rpm has no database, a query would create one.
     let may_be_rpm = Path::new("/usr/bin/lockkeeper").exists() && Tool::find("rpm").is_some();
     if may_be_rpm
-        && !all.contains(&Entry::Package("deb".to_owned()))
+        && !all.contains(&RecordEntry::Package("deb".to_owned()))
         && Tool::new(["rpm", "-q", "lockkeeper"]).succeeds().await?
     {
-        all.insert(Entry::Package("rpm".to_owned()));
+        all.insert(RecordEntry::Package("rpm".to_owned()));
     }
     let is_drop_in =
         |file: &Path| file.starts_with(UNITS) && file.extension().is_some_and(|end| end == "conf");
@@ -70,9 +71,11 @@ async fn present() -> Result<BTreeSet<Entry>, String> {
         standing(&Systemd::default()).into_iter().filter(|one| is_drop_in(&one.file)).map(|one| one.unit);
     let own = record::names(UNITS)?.into_iter().filter(|name| name.ends_with(".service"));
     all.extend(
-        guarded.chain(own.filter_map(|name| Some(name.strip_prefix(PREFIX)?.to_owned()))).map(Entry::Guard),
+        guarded
+            .chain(own.filter_map(|name| Some(name.strip_prefix(PREFIX)?.to_owned())))
+            .map(RecordEntry::Guard),
     );
-    all.extend(Path::new(UNITS).join(GUARD_UNIT).exists().then(|| Entry::Guard(GUARD_UNIT.to_owned())));
+    all.extend(Path::new(UNITS).join(GUARD_UNIT).exists().then(|| RecordEntry::Guard(GUARD_UNIT.to_owned())));
     Ok(all)
 }
 
@@ -96,7 +99,7 @@ fn files(traces: &mut Traces, places: &Places) -> Result<(), String> {
     let is_other =
         |name: &str| is_shown(name) && !is_agents(name) && KEPT.iter().all(|(kept, _)| *kept != name);
     keep(traces, Why::NotFromSetup, &data, is_other)?;
-    let own = [SETTINGS.into(), SECRETS.into(), APPLIED.into(), Record::default().0];
+    let own = [SETTINGS.into(), SECRETS.into(), APPLIED.into(), SetupRecord::default().0];
     let is_other = |name: &str| is_shown(name) && !own.contains(&Path::new(DIRECTORY).join(name));
     keep(traces, Why::NotFromSetup, Path::new(DIRECTORY), is_other)?;
     if let Some(store) = places.store.as_ref().filter(|store| Path::new(store).is_dir()) {
@@ -116,7 +119,7 @@ fn files(traces: &mut Traces, places: &Places) -> Result<(), String> {
     Ok(())
 }
 
-async fn agent_view(record: &BTreeSet<Entry>) -> Result<AgentSeen, String> {
+async fn agent_view(record: &BTreeSet<RecordEntry>) -> Result<AgentSeen, String> {
     let mut seen = AgentSeen::default();
     if agent::is("is-active").await? {
         // One that does not answer is judged by its guard, below.
@@ -128,7 +131,7 @@ async fn agent_view(record: &BTreeSet<Entry>) -> Result<AgentSeen, String> {
             seen.cluster = Some(status.cluster).filter(|name| !name.is_empty());
         }
         seen.trial = data_directory().join("run/trial/order.json").exists();
-    } else if record.contains(&Entry::RemovalBegun) {
+    } else if record.contains(&RecordEntry::RemovalBegun) {
         return Ok(seen);
     }
     if Tool::find("lockkeeper").is_some() {
@@ -140,9 +143,13 @@ async fn agent_view(record: &BTreeSet<Entry>) -> Result<AgentSeen, String> {
 }
 
 /// `required` are the commands of the nginx that the cluster file names.
-pub async fn all(places: &Places, required: BTreeSet<Vec<String>>, ask_agent: bool) -> Result<Left, String> {
+pub async fn all(
+    places: &Places,
+    required: BTreeSet<Vec<String>>,
+    ask_agent: bool,
+) -> Result<HostInventory, String> {
     let mut traces = Traces {
-        record: Record::default().entries()?.into_iter().collect(),
+        record: SetupRecord::default().entries()?.into_iter().collect(),
         present: present().await?,
         settings: record::read(SETTINGS)?,
         agent_enabled: agent::is("is-enabled").await? || agent::is("is-active").await?,
@@ -152,7 +159,7 @@ pub async fn all(places: &Places, required: BTreeSet<Vec<String>>, ask_agent: bo
     let mut nginx = BTreeMap::new();
     // The usual nginx may have an upstream that the cluster file names no more.
     let is_recorded =
-        required.is_empty() && traces.record.iter().any(|entry| matches!(entry, Entry::Upstream(_)));
+        required.is_empty() && traces.record.iter().any(|entry| matches!(entry, RecordEntry::Upstream(_)));
     for command in BTreeSet::from([Vec::new()]).union(&required) {
         match Nginx::inspect(command).await {
             Ok((_, enabled)) => nginx.extend(enabled.into_iter().map(|name| (name, command.clone()))),
@@ -160,9 +167,9 @@ pub async fn all(places: &Places, required: BTreeSet<Vec<String>>, ask_agent: bo
             Err(_not_ours) => {}
         }
     }
-    traces.present.extend(nginx.keys().cloned().map(Entry::Upstream));
+    traces.present.extend(nginx.keys().cloned().map(RecordEntry::Upstream));
     if ask_agent {
         traces.agent = agent_view(&traces.record).await?;
     }
-    Ok(Left { traces, nginx })
+    Ok(HostInventory { traces, nginx })
 }

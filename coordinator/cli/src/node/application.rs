@@ -38,7 +38,7 @@ pub fn application(settings: &Settings, config: &Config, installed: &str) -> Res
     let version = Version::new(installed).or_else(|_| Version::new("0")).map_err(|e| e.to_string())?;
     let action = service_of(profile, spec, me, &version)?;
     let program = std::env::current_exe().map_err(|e| e.to_string())?;
-    let settings = lockkeeper_adapters::Settings { program, ..host_settings(settings) };
+    let settings = lockkeeper_adapters::HostSettings { program, ..host_settings(settings) };
     Ok(Beside { settings, action, databases: spec.databases.clone() })
 }
 

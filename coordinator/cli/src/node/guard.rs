@@ -12,7 +12,7 @@ use lockkeeper_agent::{
     clock::SystemClock,
     data::{GUARD_OPEN, ISOLATION},
     identity::{Identity as Sealed, IdentityError},
-    isolation::Note,
+    isolation::IsolationNote,
     journal::FsDisk,
     platform::signals,
     quarantine::Reason as Quarantine,
@@ -20,7 +20,7 @@ use lockkeeper_agent::{
 };
 use lockkeeper_coordinator::planning;
 use lockkeeper_core::{
-    guard::{self, Databases, Identity, Knowledge, Opening, Seen, Standing, Verdict},
+    guard::{self, Databases, GuardFacts, GuardVerdict, IdentityMatch, Knowledge, MemberStanding, Opening},
     ids::DatabaseName,
     rollout::State,
     view::{RolloutView, rollout_view},
@@ -40,7 +40,7 @@ const READ_WITHIN: Duration = Duration::from_secs(10);
 /// What was seen.
 pub struct Look {
     /// For the table.
-    pub seen: Seen,
+    pub seen: GuardFacts,
     /// For people.
     pub details: Vec<String>,
     opening: Option<(PathBuf, Opening)>,
@@ -50,9 +50,9 @@ pub struct Look {
 impl Look {
     /// On a host where no agent was ever enrolled, or whose package was purged.
     pub fn nobody(why: String) -> Self {
-        let seen = Seen {
-            identity: Identity::None,
-            standing: Standing::Idle,
+        let seen = GuardFacts {
+            identity: IdentityMatch::None,
+            standing: MemberStanding::Idle,
             knowledge: Knowledge::Nothing,
             databases: Databases::Unread,
             opened: false,
@@ -63,7 +63,7 @@ impl Look {
     /// Before the application starts: counts the use of an opening, and keeps on which schema which version is started where
     /// the group confirmed that: the agent learns it once the application has run for a while. What cannot be written is said
     /// and no reason against the start.
-    pub fn keep(&self, verdict: Verdict) -> Vec<String> {
+    pub fn keep(&self, verdict: GuardVerdict) -> Vec<String> {
         let mut troubles = Vec::new();
         if let (guard::Reason::Opened, Some((path, opening))) = (verdict.reason(), &self.opening) {
             let used = opening.clone().used(SystemClock.wall_ms());
@@ -111,17 +111,17 @@ pub async fn look(settings: &Settings) -> Look {
     install_crypto();
     let mut details = Vec::new();
     let identity = identity(settings, &mut details);
-    if identity == Identity::None {
+    if identity == IdentityMatch::None {
         return Look::nobody(format!("{} holds no identity", settings.data.display()));
     }
-    let mut seen = Seen {
+    let mut seen = GuardFacts {
         identity,
-        standing: Standing::Idle,
+        standing: MemberStanding::Idle,
         knowledge: Knowledge::Nothing,
         databases: Databases::Unread,
         opened: false,
     };
-    if identity != Identity::InOrder {
+    if identity != IdentityMatch::InOrder {
         // Nothing else is looked at: nobody is asked in the name of a node that this may not be.
         return Look { seen, details, opening: None, learn: None };
     }
@@ -167,7 +167,7 @@ pub async fn look(settings: &Settings) -> Look {
     seen.standing = match &excluded {
         Some(by) => {
             details.push(format!("excluded by {}: {}", by.by, by.reason));
-            Standing::Excluded
+            MemberStanding::Excluded
         }
         None => guard::standing(rollout.as_ref(), me),
     };
@@ -176,25 +176,25 @@ pub async fn look(settings: &Settings) -> Look {
         (Err(_), Some(state)) => knowledge(settings, state, &mut details),
         (Err(_), None) => Knowledge::Nothing,
     };
-    if let Some(rollout) = rollout.as_ref().filter(|_| seen.standing != Standing::Idle) {
+    if let Some(rollout) = rollout.as_ref().filter(|_| seen.standing != MemberStanding::Idle) {
         details.push(format!(
             "rollout {} ({} -> {}) is {}",
             rollout.id, rollout.from, rollout.to, rollout.state
         ));
     }
-    let (databases, learn) = judged(settings, state.as_deref(), rollout.as_ref(), reading, &mut details);
+    let (databases, learn) = decide(settings, state.as_deref(), rollout.as_ref(), reading, &mut details);
     seen.databases = databases;
     Look { seen, details, opening, learn }
 }
 
 /// This host is not the node, or nobody can say that it is. Whoever runs the real one is told.
-async fn copied(settings: &Settings, word: Word, details: &mut Vec<String>) -> Identity {
+async fn copied(settings: &Settings, word: Word, details: &mut Vec<String>) -> IdentityMatch {
     match word {
         Word::Quarantine(why) => {
             details.push(why);
             // It may have cut this host's network, and proven that, meanwhile.
-            if identity(settings, &mut Vec::new()) == Identity::Isolated {
-                return Identity::Isolated;
+            if identity(settings, &mut Vec::new()) == IdentityMatch::Isolated {
+                return IdentityMatch::Isolated;
             }
         }
         Word::Another(why) => {
@@ -204,10 +204,10 @@ async fn copied(settings: &Settings, word: Word, details: &mut Vec<String>) -> I
         Word::Astray(whys) | Word::None(whys) => details.extend(whys),
         Word::Confirmed(_) => {}
     }
-    Identity::Suspicious
+    IdentityMatch::Suspicious
 }
 
-fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
+fn identity(settings: &Settings, details: &mut Vec<String>) -> IdentityMatch {
     let machine = &settings.machine;
     let path = settings.data.join("identity");
     let checked = FsDisk::new(&path)
@@ -218,7 +218,7 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
         });
     let mut suspicious = match checked {
         Ok(_) => false,
-        Err(IdentityError::Missing) => return Identity::None,
+        Err(IdentityError::Missing) => return IdentityMatch::None,
         Err(error) => {
             details.push(error.to_string());
             true
@@ -235,9 +235,9 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
             suspicious = true;
         }
     }
-    match Note::load(&settings.data.join(ISOLATION)) {
-        Ok(None) if suspicious => Identity::Suspicious,
-        Ok(None) => Identity::InOrder,
+    match IsolationNote::load(&settings.data.join(ISOLATION)) {
+        Ok(None) if suspicious => IdentityMatch::Suspicious,
+        Ok(None) => IdentityMatch::InOrder,
         Ok(Some(note)) => {
             let proven = note.is_proven(&SystemClock);
             let how = if proven { "verified since this boot" } else { "not verified since this boot" };
@@ -248,11 +248,11 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
                     settings.name
                 ));
             }
-            if proven && !note.by_itself { Identity::Isolated } else { Identity::Suspicious }
+            if proven && !note.by_itself { IdentityMatch::Isolated } else { IdentityMatch::Suspicious }
         }
         Err(error) => {
             details.push(format!("the isolation record cannot be read: {error}"));
-            Identity::Suspicious
+            IdentityMatch::Suspicious
         }
     }
 }
@@ -323,8 +323,8 @@ async fn read(settings: &Settings, state: Option<&State>) -> Reading {
 }
 
 /// What an adapter must know of this host to look at databases.
-pub fn host_settings(settings: &Settings) -> lockkeeper_adapters::Settings {
-    lockkeeper_adapters::Settings {
+pub fn host_settings(settings: &Settings) -> lockkeeper_adapters::HostSettings {
+    lockkeeper_adapters::HostSettings {
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
         program: PathBuf::new(),
@@ -333,7 +333,7 @@ pub fn host_settings(settings: &Settings) -> lockkeeper_adapters::Settings {
     }
 }
 
-fn judged(
+fn decide(
     settings: &Settings,
     state: Option<&State>,
     last: Option<&RolloutView>,

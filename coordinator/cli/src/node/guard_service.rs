@@ -6,7 +6,7 @@ use crate::{exit::Exit, files::read_text};
 use lockkeeper_adapters::windows::services;
 use lockkeeper_agent::settings::{Fragment, Settings, from_file};
 use lockkeeper_coordinator::telemetry::Telemetry;
-use lockkeeper_core::guard::{Verdict, guard};
+use lockkeeper_core::guard::{GuardVerdict, guard};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -33,7 +33,7 @@ pub fn install(config: &Path) -> windows_service::Result<()> {
 
 /// The same under a key name and a shown name of its own, for the self-test.
 pub fn install_as(names: (&str, &str), config: &Path) -> windows_service::Result<()> {
-    let service = service::make(names, service::Role::Guard, ServiceStartType::OnDemand, config)?;
+    let service = service::make(names, service::ServiceRole::Guard, ServiceStartType::OnDemand, config)?;
     service.set_description("Fails while the application must not start. `lockkeeper agent guard` says why.")
 }
 
@@ -53,17 +53,17 @@ pub(super) async fn answer(name: &str, config: &Path) -> Exit {
         let (code, text, details) =
             (verdict.reason().code(), verdict.reason().text(), look.details.join("; "));
         match verdict {
-            Verdict::Refuse(_) => {
+            GuardVerdict::Refuse(_) => {
                 error!("{code}: the application is not started: {text} ({details})");
                 if let Err(error) = fs::write(settings.data.join(REFUSED), code) {
                     warn!(%error, "this start will not be retried");
                 }
                 return Exit::Blocked;
             }
-            Verdict::Warn(_) => {
+            GuardVerdict::Warn(_) => {
                 warn!("{code}: the application may start, but check this: {text} ({details})")
             }
-            Verdict::Allow(_) => {}
+            GuardVerdict::Allow(_) => {}
         }
         look.keep(verdict).iter().for_each(|trouble| warn!("{trouble}"));
     }
@@ -92,7 +92,7 @@ async fn is_awaited(name: &str) -> bool {
 async fn still_allows(config: &Path) -> bool {
     let Some(settings) = settings(config) else { return !config.exists() };
     // Not with a warning: each use of an override is recorded.
-    matches!(guard(look(&settings).await.seen), Verdict::Allow(_))
+    matches!(guard(look(&settings).await.seen), GuardVerdict::Allow(_))
 }
 
 /// Windows tries no start again that has failed, so the agent does, for services that start by themselves.

@@ -5,7 +5,7 @@ use lockkeeper_adapters::isolation::{Guarded, Isolation, lower};
 use lockkeeper_agent::{
     clock::SystemClock,
     data::{ISOLATION, PEERS},
-    isolation::{Allowed, Note},
+    isolation::{Allowed, IsolationNote},
     quarantine::Reason,
     settings::Settings,
 };
@@ -38,7 +38,7 @@ fn peers(settings: &Settings) -> Vec<SocketAddr> {
 /// After a boot: what the note says is put in force before anything else. Kept proven by the returned task.
 pub async fn restored(settings: &Settings) -> Result<Option<tokio::task::JoinSet<()>>, NodeError> {
     let note = settings.data.join(ISOLATION);
-    match Note::load(&note).map_err(|source| NodeError::Isolation { path: note, source })? {
+    match IsolationNote::load(&note).map_err(|source| NodeError::Isolation { path: note, source })? {
         None => Ok(None),
         Some(_) => kept(settings).await.map(Some),
     }
@@ -66,9 +66,12 @@ pub async fn around(
             let path = settings.data.join(ISOLATION);
             let why = format!("quarantine {}", reason.code());
             // What a person said of this isolation before counts on after a boot.
-            let earlier = Note::load(&path).ok().flatten().filter(|note| !note.by_itself);
+            let earlier = IsolationNote::load(&path).ok().flatten().filter(|note| !note.by_itself);
             earlier
-                .unwrap_or_else(|| Note { by_itself: true, ..Note::new(why, SystemClock.wall_ms()) })
+                .unwrap_or_else(|| IsolationNote {
+                    by_itself: true,
+                    ..IsolationNote::new(why, SystemClock.wall_ms())
+                })
                 .save(&path)
                 .map_err(|source| NodeError::Isolation { path, source })?;
             kept(settings).await.map(Some)
@@ -93,7 +96,7 @@ async fn kept(settings: &Settings) -> Result<tokio::task::JoinSet<()>, NodeError
         guarded
             // Lifted by the command line: the note is gone. One that cannot be read still counts.
             .watch(
-                || !matches!(Note::load(&path), Ok(None)),
+                || !matches!(IsolationNote::load(&path), Ok(None)),
                 |proof| {
                     match proof {
                         Ok(proof) => {
@@ -111,9 +114,9 @@ async fn kept(settings: &Settings) -> Result<tokio::task::JoinSet<()>, NodeError
                             )
                         }
                     }
-                    let noted = Note::load(&path).and_then(|note| match note {
+                    let noted = IsolationNote::load(&path).and_then(|note| match note {
                         Some(note) => {
-                            Note { proven_ms: proof.is_ok().then(|| SystemClock.wall_ms()), ..note }
+                            IsolationNote { proven_ms: proof.is_ok().then(|| SystemClock.wall_ms()), ..note }
                                 .save(&path)
                         }
                         None => Ok(()),

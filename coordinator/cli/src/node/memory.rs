@@ -10,7 +10,7 @@ use super::{
 use lockkeeper_adapters::facts::before_start;
 use lockkeeper_agent::{
     data::GUARD,
-    facts::Sight,
+    facts::TimedObservation,
     journal::{Disk as _, FsDisk},
     settings::Settings,
 };
@@ -82,7 +82,7 @@ pub async fn keep(
     settings: Settings,
     group: Arc<dyn Group>,
     clock: Arc<dyn Clock>,
-    sights: watch::Receiver<Option<Sight>>,
+    sights: watch::Receiver<Option<TimedObservation>>,
 ) {
     let follow = group.follow();
     let mut heard = None;

@@ -4,7 +4,7 @@
 use super::memory::Memory;
 use lockkeeper_adapters::facts::machine::is_own;
 use lockkeeper_agent::settings::Settings;
-use lockkeeper_core::guard::Place;
+use lockkeeper_core::guard::AddressLocation;
 use std::{
     io::ErrorKind,
     net::{IpAddr, SocketAddr},
@@ -19,21 +19,21 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Where this node's address leads now. It tells something only where it led to this host when the group was last heard:
 /// behind a translated address it never does.
-pub async fn place(settings: &Settings) -> Place {
+pub async fn place(settings: &Settings) -> AddressLocation {
     if Memory::read(&settings.data).home != settings.advertise {
-        return Place::Here;
+        return AddressLocation::Here;
     }
     let addresses = resolved(&settings.advertise).await;
     if addresses.is_empty() || addresses.iter().any(|address| is_own(address.ip())) {
-        return Place::Here;
+        return AddressLocation::Here;
     }
     let looks = futures::future::join_all(addresses.into_iter().map(answers)).await;
-    if looks.contains(&true) { Place::Taken } else { Place::Left }
+    if looks.contains(&true) { AddressLocation::Taken } else { AddressLocation::Left }
 }
 
 /// Why another machine is this node, if one answers in its place.
 pub async fn taken(settings: &Settings) -> Option<String> {
-    (place(settings).await == Place::Taken).then(|| told_taken(settings))
+    (place(settings).await == AddressLocation::Taken).then(|| told_taken(settings))
 }
 
 /// For people.

@@ -14,7 +14,7 @@ use lockkeeper_pages::Message;
 use std::collections::BTreeMap;
 
 /// See the module.
-pub struct Programs {
+pub struct NodePrograms {
     /// Whether this host's own policy lets the agent run commands of the cluster file.
     pub allowed: bool,
     /// `[console] public_url`, which replaces the agent's own address in links.
@@ -22,7 +22,7 @@ pub struct Programs {
 }
 
 #[async_trait]
-impl Messenger for Programs {
+impl Messenger for NodePrograms {
     async fn tell(&self, to: &Receiver, route: &NoticeRoute, notice: &Notice, console: &str) -> Sent {
         let console = self.public_url.as_deref().unwrap_or(console);
         // Plain data with text keys always serialises.

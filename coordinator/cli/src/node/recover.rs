@@ -112,7 +112,7 @@ pub fn recover<'a>(data: &'a DataDir, settings: &Settings, wish: Recovery) -> Re
                 r.id,
                 r.plan.from,
                 r.plan.to,
-                r.owed_open().count()
+                r.changes_to_revert().count()
             )
         },
     );
@@ -266,7 +266,7 @@ fn highest(data: &DataDir, state: &State, identity: &Identity) -> Result<Generat
     if path.exists() {
         let disk = FsDisk::new(&path).map_err(|e| fault(lockkeeper_agent::journal::JournalError::Read(e)))?;
         let journal = Journal::open(Box::new(disk), 0).map_err(fault)?;
-        let seen = journal.ledger().fence().tokens().map(|(_, token)| token.generation);
+        let seen = journal.attempts().fence().tokens().map(|(_, token)| token.generation);
         highest = seen.fold(highest, Generation::max);
     }
     Ok(highest)

@@ -3,7 +3,7 @@
 use super::{
     Founding, NodeError, found, isolated, memory,
     problems::{WithProblems, check_socket_group},
-    programs::Programs,
+    programs::NodePrograms,
     supervisor::{self, Loops},
     trials,
     trust::{Trusted, keep, moved, remember_peers, tell_copy, trusted},
@@ -16,13 +16,13 @@ use lockkeeper_agent::{
     facts::{HostObserver, forward_sights},
     identity::Identity,
     journal::{FsDisk, Journal},
-    node::{Node, Parts as AgentParts},
+    node::{AgentParts, RunningAgent},
     quarantine::Reason,
     settings::{Fragment, LogFormat, Metrics, Settings, SocketGroup, Traces, from_file},
 };
 use lockkeeper_coordinator::{
     api::LocalRights,
-    assembly::{Coordinator, Parts},
+    assembly::{Coordinator, CoordinatorParts},
     console,
     group::machine::StateMachine,
     leader::notices::Notices,
@@ -109,7 +109,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let store = open_store(&identity, &data)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let journal = open_journal(&data, clock.wall_ms())?;
-    let host = SystemHost::new(lockkeeper_adapters::Settings {
+    let host = SystemHost::new(lockkeeper_adapters::HostSettings {
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
         program,
@@ -119,7 +119,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let (ended_trials, mut questions) = (host.ended_trials(), host.questions());
     let host = Arc::new(Timed::new(host));
     let (report, reports) = watch::channel(HostReport::default());
-    let messenger = Arc::new(Programs {
+    let messenger = Arc::new(NodePrograms {
         allowed: settings.allowed.contains(&ActionKind::Run),
         public_url: settings.console.public_url.clone(),
     });
@@ -129,7 +129,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         socket: check_socket_group(&settings.socket, local_rights(settings).operators),
         certificate,
     };
-    let coordinator = Coordinator::start::<Production>(Parts {
+    let coordinator = Coordinator::start::<Production>(CoordinatorParts {
         me: settings.name.clone(),
         incarnation: identity.incarnation,
         agent_version: VERSION.to_owned(),
@@ -167,7 +167,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     servers.spawn(coordinator.serve_renewing(accepted.renewing, stopped()));
     servers.spawn(coordinator.serve_local(local, stopped()));
     let mut helpers = JoinSet::new();
-    let source = console::site::Source {
+    let source = console::site::CertificateSource {
         own: settings.console.certificate.clone(),
         hosts: hosts(settings),
         file: data.pki().join("console.pem"),
@@ -243,7 +243,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
             }
         });
     }
-    let mut node = Node::start(AgentParts {
+    let mut node = RunningAgent::start(AgentParts {
         me: settings.name.clone(),
         agent_version: VERSION.to_owned(),
         allowed: settings.allowed.clone(),
@@ -300,7 +300,7 @@ const SERVERS_END: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Waits for a signal, a failed store, a failed executor or a failed server.
 async fn until_end(
-    node: &mut Node,
+    node: &mut RunningAgent,
     coordinator: &Coordinator,
     servers: &mut JoinSet<Result<(), lockkeeper_proto::transport::ServeError>>,
 ) -> Result<(), NodeError> {

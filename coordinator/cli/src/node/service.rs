@@ -47,7 +47,7 @@ const IDLE_FOR: Duration = Duration::from_secs(600);
 
 /// What a service of this program does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum ServiceRole {
     /// The agent.
     Agent,
     /// A boot guard.
@@ -57,7 +57,7 @@ pub enum Role {
 }
 
 /// What the service was started with: its role, and the settings.
-static STARTED: OnceLock<(Role, PathBuf)> = OnceLock::new();
+static STARTED: OnceLock<(ServiceRole, PathBuf)> = OnceLock::new();
 /// Where its state is told. Nobody is there where the agent runs in a console.
 static STATUS: OnceLock<ServiceStatusHandle> = OnceLock::new();
 
@@ -66,7 +66,7 @@ define_windows_service!(entry, serve);
 /// Makes a service of this program, or corrects the one that is there.
 pub(super) fn make(
     (name, shown): (&str, &str),
-    role: Role,
+    role: ServiceRole,
     start_type: ServiceStartType,
     config: &Path,
 ) -> windows_service::Result<Service> {
@@ -76,9 +76,9 @@ pub(super) fn make(
     let config = std::path::absolute(config).map_err(windows_service::Error::Winapi)?;
     let mut arguments = vec!["agent".into(), "service".into(), "--config".into(), config.into()];
     match role {
-        Role::Agent => {}
-        Role::Guard => arguments.push("--guard".into()),
-        Role::Idle => arguments.push("--idle".into()),
+        ServiceRole::Agent => {}
+        ServiceRole::Guard => arguments.push("--guard".into()),
+        ServiceRole::Idle => arguments.push("--idle".into()),
     }
     let info = ServiceInfo {
         name: name.into(),
@@ -109,7 +109,7 @@ pub fn install(config: &Path) -> windows_service::Result<Option<windows_service:
         .create(format!(r"SYSTEM\CurrentControlSet\Services\EventLog\Application\{EVENT_SOURCE}"));
     let registered = source.and_then(|source| source.set_expand_string("EventMessageFile", MESSAGES));
     registered.map_err(|error| windows_service::Error::Winapi(error.into()))?;
-    let service = make((NAME, "Lockkeeper agent"), Role::Agent, ServiceStartType::AutoStart, config)?;
+    let service = make((NAME, "Lockkeeper agent"), ServiceRole::Agent, ServiceStartType::AutoStart, config)?;
     service.set_description("Takes part in the upgrades of this host's application.")?;
     // Without it the service is as good, until it fails.
     Ok(begins_again(&service).err())
@@ -117,7 +117,7 @@ pub fn install(config: &Path) -> windows_service::Result<Option<windows_service:
 
 /// Makes a service that only runs.
 pub fn install_idle(name: &str, config: &Path) -> windows_service::Result<()> {
-    make((name, name), Role::Idle, ServiceStartType::OnDemand, config).map(drop)
+    make((name, name), ServiceRole::Idle, ServiceStartType::OnDemand, config).map(drop)
 }
 
 async fn idle() -> Result<Exit, NodeError> {
@@ -184,7 +184,7 @@ pub async fn remove(name: &str) -> windows_service::Result<()> {
 }
 
 /// Serves until the service manager ends it. Only that one may call this.
-pub fn run(role: Role, config: PathBuf) -> windows_service::Result<()> {
+pub fn run(role: ServiceRole, config: PathBuf) -> windows_service::Result<()> {
     // It is the first call of this process.
     let _set = STARTED.set((role, config));
     // The name of a service that has its process to itself is ignored here.
@@ -215,9 +215,9 @@ fn serve(arguments: Vec<OsString>) {
         .and_then(|runtime| {
             let ended = runtime.block_on(async {
                 match role {
-                    Role::Guard => return Ok(guard_service::answer(name, config).await),
-                    Role::Idle => return idle().await,
-                    Role::Agent => {}
+                    ServiceRole::Guard => return Ok(guard_service::answer(name, config).await),
+                    ServiceRole::Idle => return idle().await,
+                    ServiceRole::Agent => {}
                 }
                 tokio::spawn(guard_service::start_what_was_refused(config.clone()));
                 super::run(config).await.map(|()| Exit::Done)

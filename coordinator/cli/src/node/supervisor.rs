@@ -1,7 +1,7 @@
 //! What systemd hears of the agent: that it is ready, and that it goes on.
 //! Nothing is said where nobody asked, as under a unit of another `Type=` or started by hand.
 
-use lockkeeper_agent::{clock::SystemClock, facts::Sight, node::JournalTurn};
+use lockkeeper_agent::{clock::SystemClock, facts::TimedObservation, node::JournalTurn};
 use lockkeeper_coordinator::{peers::sight::Sightings, raft::RaftHandle};
 use lockkeeper_core::{
     ids::MemberName,
@@ -61,7 +61,7 @@ pub struct Loops {
     /// Its signs of life, as it notes them itself.
     pub sightings: Arc<Sightings>,
     /// Its looks at the host.
-    pub sights: watch::Receiver<Option<Sight>>,
+    pub sights: watch::Receiver<Option<TimedObservation>>,
     /// Its part in the group.
     pub raft: RaftHandle,
     /// Its steps: none begins or ends without the journal.

@@ -9,19 +9,19 @@ use super::{
 use lockkeeper_agent::{
     clock::SystemClock,
     data::{DataDir, PEERS},
-    identity::{Fingerprint, Identity, IdentityError, Strength, Verdict, WEAK, compare},
+    identity::{Fingerprint, Identity, IdentityError, IdentityVerdict, Strength, WEAK, compare},
     journal::{Disk as _, FsDisk},
     platform::{boot_id, signals},
     quarantine::Reason,
     settings::Settings,
 };
 use lockkeeper_coordinator::{
-    peers::claim::{Answer, Claim},
+    peers::claim::{Claim, ClaimAnswer},
     pki::PkiStore,
 };
 use lockkeeper_core::ids::MemberName;
 use lockkeeper_proto::{
-    port::{Clock, Instance, View},
+    port::{AgentInstance, Clock, View},
     transport::{Revocations, Tls, TlsDialer},
 };
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -48,13 +48,13 @@ pub struct Trusted {
     /// Who it is.
     pub identity: Identity,
     /// Which running of it this is.
-    pub instance: Instance,
+    pub instance: AgentInstance,
 }
 
 /// The identity, once nothing speaks against it; none if the agent was told to stop while it stood in quarantine.
 pub async fn trusted(settings: &Settings, data: &DataDir) -> Result<Option<Trusted>, NodeError> {
     let boot = boot_id(&settings.machine.root);
-    let instance = Instance::new(boot.as_deref(), uuid::Uuid::now_v7());
+    let instance = AgentInstance::new(boot.as_deref(), uuid::Uuid::now_v7());
     let note = data.quarantine();
     if let Some(rival) = Reason::kept(&note).map_err(|e| directory(note, e))? {
         stand(settings, &rival, telling(settings, &rival)).await?;
@@ -63,8 +63,8 @@ pub async fn trusted(settings: &Settings, data: &DataDir) -> Result<Option<Trust
     let suspicion = match identity(settings, data) {
         Ok(identity) => {
             let rival = match claim(settings, &instance)?.ask().await {
-                Answer::Free { .. } => replaced(settings).await,
-                Answer::Rival(why) => Some(why),
+                ClaimAnswer::Free { .. } => replaced(settings).await,
+                ClaimAnswer::Rival(why) => Some(why),
             };
             match rival {
                 None => return Ok(Some(Trusted { identity, instance })),
@@ -120,7 +120,7 @@ async fn replaced(settings: &Settings) -> Option<String> {
 
 /// Tells the group, and the original itself where it can be reached, that this machine is a copy.
 pub async fn tell_copy(settings: &Settings, why: &str) {
-    let instance = Instance::new(boot_id(&settings.machine.root).as_deref(), uuid::Uuid::now_v7());
+    let instance = AgentInstance::new(boot_id(&settings.machine.root).as_deref(), uuid::Uuid::now_v7());
     match claim(settings, &instance) {
         Ok(mut telling) => {
             telling.peers.push((telling.me.clone(), settings.advertise.clone()));
@@ -174,7 +174,8 @@ pub async fn moved(settings: &Settings, identity: &Identity) -> IdentityError {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let now = Fingerprint::seal(&identity.cluster, &signals(root, sources));
-        if let Verdict::Changed { changes, reverted } = compare(&identity.fingerprint, &now, sources) {
+        if let IdentityVerdict::Changed { changes, reverted } = compare(&identity.fingerprint, &now, sources)
+        {
             return IdentityError::Machine { name: identity.name.clone(), changes, reverted };
         }
     }
@@ -184,13 +185,13 @@ pub async fn moved(settings: &Settings, identity: &Identity) -> IdentityError {
 async fn confirmed(settings: &Settings, asking: &Claim, data: &DataDir, replaced: Option<String>) {
     loop {
         let answer = match (asking.ask().await, &replaced) {
-            (Answer::Free { confirmed: true }, Some(why)) => Answer::Rival(why.clone()),
+            (ClaimAnswer::Free { confirmed: true }, Some(why)) => ClaimAnswer::Rival(why.clone()),
             (answer, _) => answer,
         };
         match answer {
-            Answer::Free { confirmed: true } => return,
-            Answer::Free { confirmed: false } => tokio::time::sleep(ASK_AGAIN).await,
-            Answer::Rival(why) => {
+            ClaimAnswer::Free { confirmed: true } => return,
+            ClaimAnswer::Free { confirmed: false } => tokio::time::sleep(ASK_AGAIN).await,
+            ClaimAnswer::Rival(why) => {
                 let reason = Reason::Rival(why);
                 error!(code = reason.code(), "{}", reason.text());
                 if let Err(error) = keep(data, &reason) {
@@ -202,7 +203,7 @@ async fn confirmed(settings: &Settings, asking: &Claim, data: &DataDir, replaced
     }
 }
 
-fn claim(settings: &Settings, instance: &Instance) -> Result<Claim, NodeError> {
+fn claim(settings: &Settings, instance: &AgentInstance) -> Result<Claim, NodeError> {
     let pki = settings.data.join("pki");
     let credentials = PkiStore::open(&pki)?.load_node()?.ok_or(NodeError::NoCertificate { path: pki })?;
     let peers = peers(settings);

@@ -81,10 +81,12 @@ pub async fn word(settings: &Settings, state: Option<&State>) -> Word {
                     Own::Confirms(view) => Word::Confirmed(view),
                     Own::Quarantine(why) => Word::Quarantine(why),
                     Own::Silent(_) => Word::Another(match told {
-                        Heard::Ago(Millis(ms)) if place != lockkeeper_core::guard::Place::Taken => format!(
-                            "another agent has the name {} and was seen {ms} ms ago, while this host's agent was silent",
-                            settings.name
-                        ),
+                        Heard::Ago(Millis(ms)) if place != lockkeeper_core::guard::AddressLocation::Taken => {
+                            format!(
+                                "another agent has the name {} and was seen {ms} ms ago, while this host's agent was silent",
+                                settings.name
+                            )
+                        }
                         Heard::Ago(_) | Heard::Never | Heard::Unknown => told_taken(settings),
                     }),
                 };

@@ -1,7 +1,7 @@
 //! The break-glass sheet as text, for a person at three in the morning: what first, what then, and the lines to paste.
 
 use super::{moment::Moment, table::Table};
-use crate::offline::Source;
+use crate::offline::StateSource;
 use lockkeeper_core::{
     guard::Opening,
     view::breakglass::{HandStep, RolloutSheet, Sheet},
@@ -9,7 +9,7 @@ use lockkeeper_core::{
 use std::fmt::Write as _;
 
 /// The whole sheet.
-pub fn text(source: &Source, sheet: &Sheet, opening: Option<&Opening>, moment: &Moment) -> String {
+pub fn text(source: &StateSource, sheet: &Sheet, opening: Option<&Opening>, moment: &Moment) -> String {
     let mut text = String::new();
     // Writing into a text cannot fail.
     let _ = writeln!(text, "BREAK GLASS  cluster {}  from {}", sheet.cluster, source.data.display());
@@ -111,17 +111,17 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
         lines(text, &grant.hold_out);
     }
     head(text, 3, "Temporary changes to revert, with their original values");
-    if rollout.owed.is_empty() {
+    if rollout.temporary_changes.is_empty() {
         text.push_str("   nothing\n");
     } else {
         let mut table = Table::new(["KEY", "STATE", "STEP", "SINCE", "VALUE BEFORE"]);
-        for owed in &rollout.owed {
+        for change in &rollout.temporary_changes {
             table.row([
-                owed.key.clone(),
-                super::owed::state(owed.state).to_owned(),
-                owed.step.to_string(),
-                moment.since(owed.since),
-                owed.captured.clone(),
+                change.key.clone(),
+                super::temporary_changes::state(change.state).to_owned(),
+                change.step.to_string(),
+                moment.since(change.since),
+                change.captured.clone(),
             ]);
         }
         text.push_str(&table.text());

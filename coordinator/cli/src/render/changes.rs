@@ -66,10 +66,15 @@ pub fn timed(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
             ));
         }
     }
-    for owed in new.owed.iter().filter(|_| verbose) {
-        let was = old.and_then(|o| o.owed.iter().find(|w| w.key == owed.key));
-        if was.is_none_or(|was| was.state != owed.state) {
-            lines.push(format!("{} {} (was {})", owed.key, super::owed::state(owed.state), owed.captured));
+    for change in new.temporary_changes.iter().filter(|_| verbose) {
+        let was = old.and_then(|o| o.temporary_changes.iter().find(|w| w.key == change.key));
+        if was.is_none_or(|was| was.state != change.state) {
+            lines.push(format!(
+                "{} {} (was {})",
+                change.key,
+                super::temporary_changes::state(change.state),
+                change.captured
+            ));
         }
     }
     if old.is_none_or(|old| old.state != new.state) && !(old.is_none() && new.state == RolloutState::Running)

@@ -117,13 +117,13 @@ fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
             step.target
         ));
     }
-    for owed in &r.owed {
-        let mark = if matches!(owed.state, ChangeState::Restored | ChangeState::Kept) { '-' } else { '*' };
+    for change in &r.temporary_changes {
+        let mark = if matches!(change.state, ChangeState::Restored | ChangeState::Kept) { '-' } else { '*' };
         text.push_str(&format!(
             "  {mark} {} was {}: {}\n",
-            owed.key,
-            owed.captured,
-            super::owed::state(owed.state)
+            change.key,
+            change.captured,
+            super::temporary_changes::state(change.state)
         ));
     }
     for event in entry.events.iter().filter(|event| verbose || !event.detail) {

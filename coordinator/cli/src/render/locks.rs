@@ -19,7 +19,7 @@ pub fn text(view: &LocksView, moment: &Moment, verbose: bool) -> String {
             table.row([
                 if lock.kind == LockKind::Grant { "migration".to_owned() } else { lock.kind.to_string() },
                 lock.target.clone(),
-                lock.holder.clone(),
+                lock.held_by.clone(),
                 lock.state.clone(),
                 lock.token.clone(),
                 if lock.kind == LockKind::Rollout { String::new() } else { alive.to_owned() },
@@ -44,10 +44,10 @@ pub fn text(view: &LocksView, moment: &Moment, verbose: bool) -> String {
 fn other(view: &ForeignLockView) -> String {
     let lock = &view.lock;
     let mut text = format!("{} is locked by {}: {}\n", view.database, lock.tool.word(), lock.lock);
-    if !lock.holder.is_empty() || !lock.since.is_empty() {
-        let holder = if lock.holder.is_empty() { "unknown" } else { &lock.holder };
+    if !lock.held_by.is_empty() || !lock.since.is_empty() {
+        let held_by = if lock.held_by.is_empty() { "unknown" } else { &lock.held_by };
         let since = if lock.since.is_empty() { String::new() } else { format!(" since {}", lock.since) };
-        text += &format!("  held by  {holder}{since}\n");
+        text += &format!("  held by  {held_by}{since}\n");
     }
     text += &format!(
         "  owner    {}: {}\n  then     {}\n",

@@ -182,10 +182,14 @@ fn held(rollout: &RolloutView, moment: &Moment, verbose: bool) -> Vec<String> {
         .collect();
     let no_return = rollout.point_of_no_return.filter(|_| verbose);
     lines.extend(no_return.map(|at| format!("point of no return passed {}", moment.since(at))));
-    let (changed, open) = picture::owed(rollout);
+    let (changed, open) = picture::change_counts(rollout);
     if open > 0 || (verbose && changed > 0) {
-        let keys: Vec<&str> =
-            rollout.owed.iter().filter(|o| o.state == ChangeState::Owed).map(|o| o.key.as_str()).collect();
+        let keys: Vec<&str> = rollout
+            .temporary_changes
+            .iter()
+            .filter(|o| o.state == ChangeState::ToRevert)
+            .map(|o| o.key.as_str())
+            .collect();
         let list = if keys.is_empty() || !verbose { String::new() } else { format!(": {}", keys.join(", ")) };
         lines.push(format!("{open} of {changed} temporary changes left for Lockkeeper to revert{list}"));
     }

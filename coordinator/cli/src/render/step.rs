@@ -108,11 +108,11 @@ fn planned_lines(step: &Step) -> Vec<String> {
     let who = match &step.who {
         Who::Member(m) => format!("the agent of {m}"),
         Who::Executor => "the agent assigned to the target".to_owned(),
-        Who::ExecutorNotHolder => {
+        Who::ExecutorNotMigrating => {
             "the agent assigned to the target; not the migrating node, unless that is its only executor"
                 .to_owned()
         }
-        Who::Holder(d) => format!("the member elected to upgrade {d}"),
+        Who::MigratingNode(d) => format!("the member elected to upgrade {d}"),
     };
     let after = if step.after_text().is_empty() { "none".to_owned() } else { step.after_text() };
     let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
@@ -134,7 +134,7 @@ fn planned_lines(step: &Step) -> Vec<String> {
             if serial.together { "the migrating node, then all others," } else { "one member at a time" };
         lines.push(format!("  serial     {who} through {:?}", serial.run));
     }
-    if let Some(key) = &step.owes {
+    if let Some(key) = &step.makes_change {
         lines.push(format!("  changes    {key}"));
     }
     if let Some(key) = &step.settles {
@@ -159,9 +159,9 @@ pub fn title(step: &StepView) -> String {
         Some(ActionKind::ProveBackup) => format!("Verifying the backup of \"{target}\""),
         Some(ActionKind::RestoreDatabase) => format!("Restore of database \"{target}\""),
         Some(ActionKind::ProveNoWriters) => format!("Verifying that no client uses database \"{target}\""),
-        Some(ActionKind::ShutDoor) => format!("Locking clients out of database \"{target}\""),
-        Some(ActionKind::OpenDoor) => format!("Unlocking database \"{target}\""),
-        Some(ActionKind::MintCredential | ActionKind::AdmitHolder) => {
+        Some(ActionKind::LockOut) => format!("Locking clients out of database \"{target}\""),
+        Some(ActionKind::Unlock) => format!("Unlocking database \"{target}\""),
+        Some(ActionKind::CreateLogin | ActionKind::AdmitMigration) => {
             format!("Creating the migration's login to \"{target}\"")
         }
         Some(ActionKind::CloseGrant) => format!("Removing the migration's login to \"{target}\""),

@@ -1,8 +1,8 @@
 //! Golden texts of every view, made from fixed JSON at a fixed moment.
 
 use super::{
-    changes, doctor, failure, faults, halt, history, impact, locks, members, moment::Moment, owed,
-    paint::Paint, status, step, why,
+    changes, doctor, failure, faults, halt, history, impact, locks, members, moment::Moment, paint::Paint,
+    status, step, temporary_changes, why,
 };
 use crate::{error::CliError, out::Style};
 use jiff::tz::TimeZone;
@@ -89,13 +89,13 @@ fn members_of_a_cluster() {
 }
 
 #[test]
-fn owed_settings() {
-    insta::assert_snapshot!(owed::text(&shown!("owed"), &moment()));
+fn changes_settings() {
+    insta::assert_snapshot!(temporary_changes::text(&shown!("owed"), &moment()));
 }
 
 #[test]
-fn owed_nothing() {
-    insta::assert_snapshot!(owed::text(&shown!("nothing_owed"), &moment()));
+fn changes_nothing() {
+    insta::assert_snapshot!(temporary_changes::text(&shown!("nothing_owed"), &moment()));
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
             if rollout.why.is_empty() {
                 lines.push("  nothing is waiting".to_owned());
             }
-            let (_, open) = picture::owed(rollout);
+            let (_, open) = picture::change_counts(rollout);
             if open > 0 {
                 lines.push(format!(
                     "{open} temporary changes left for Lockkeeper to revert; see lockkeeper changes"

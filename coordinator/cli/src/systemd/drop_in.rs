@@ -25,14 +25,14 @@ const ORDER: [&str; 2] = ["Wants=lockkeeper-guard-%n", "After=lockkeeper-guard-%
 
 /// The command that decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Guard {
+pub struct GuardCommand {
     /// The program.
     pub program: String,
     /// This node's settings.
     pub settings: String,
 }
 
-impl Guard {
+impl GuardCommand {
     /// The one that a line of a unit's file starts.
     pub fn of(line: &str) -> Option<Self> {
         let (before, after) = line.split_once(" agent guard")?;
@@ -144,8 +144,8 @@ mod tests {
     const OLD: &str = "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\n\
         ExecStartPre=+/bin/sh -c '[ ! -x /opt/lockkeeper ] || exec /opt/lockkeeper agent guard --config /srv/a.toml'\n";
 
-    fn guard(program: &str, settings: &str) -> Guard {
-        Guard { program: program.to_owned(), settings: settings.to_owned() }
+    fn guard(program: &str, settings: &str) -> GuardCommand {
+        GuardCommand { program: program.to_owned(), settings: settings.to_owned() }
     }
 
     fn unit(kind: &str, restart: &str) -> Unit {
@@ -181,14 +181,14 @@ mod tests {
             let text = guard.unit("web@.service");
             assert!(text.contains("\nPartOf=web@%i.service\n"), "{text}");
             assert_eq!(guard.unfit(), None);
-            assert_eq!(command_of(&text).and_then(Guard::of), Some(guard));
+            assert_eq!(command_of(&text).and_then(GuardCommand::of), Some(guard));
         }
         assert_eq!(guard("/opt/my apps/lockkeeper", SETTINGS).unfit(), Some("/opt/my apps/lockkeeper"));
     }
 
     #[test]
     fn an_old_drop_in_keeps_its_restarts_and_what_a_person_added() {
-        assert_eq!(command_of(OLD).and_then(Guard::of), Some(guard("/opt/lockkeeper", "/srv/a.toml")));
+        assert_eq!(command_of(OLD).and_then(GuardCommand::of), Some(guard("/opt/lockkeeper", "/srv/a.toml")));
         // systemd reports the drop-in's own Restart= as the unit's.
         let restarting = unit("simple", "on-failure");
         assert_eq!(renewed(&format!("{OLD}Restart=on-failure\nRestartSec=15s\n"), &restarting), SAMPLE);
@@ -216,7 +216,7 @@ mod tests {
             ("PermissionsStartOnly=yes\nExecStartPre=/bin/lockkeeper agent guard", true),
             ("ExecStart=/bin/lockkeeper agent guard -- /opt/c++/serve --config /etc/app", false),
         ] {
-            assert!(guards(lines) && command_of(lines).and_then(Guard::of).is_some(), "{lines}");
+            assert!(guards(lines) && command_of(lines).and_then(GuardCommand::of).is_some(), "{lines}");
             assert_eq!(is_outdated(lines), outdated, "{lines}");
         }
         assert!(guards(SAMPLE) && !is_outdated(SAMPLE));

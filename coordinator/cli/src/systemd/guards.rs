@@ -2,7 +2,9 @@
 
 use super::{
     Systemd, Unit, UnitError,
-    drop_in::{self, GATE, Guard, OLDEST, PREFIX, allowed, command_of, empties, guards, is_outdated, others},
+    drop_in::{
+        self, GATE, GuardCommand, OLDEST, PREFIX, allowed, command_of, empties, guards, is_outdated, others,
+    },
 };
 use crate::{
     error::CliError,
@@ -55,7 +57,7 @@ fn remove(path: &Path) -> Result<bool, CliError> {
 }
 
 /// Answers what was done, for people.
-pub fn enable(systemd: &Systemd, unit: &str, guard: &Guard) -> Result<String, CliError> {
+pub fn enable(systemd: &Systemd, unit: &str, guard: &GuardCommand) -> Result<String, CliError> {
     systemd.needed()?;
     let found = systemd.manager.unit(unit)?;
     if found.load != "loaded" {
@@ -64,7 +66,7 @@ pub fn enable(systemd: &Systemd, unit: &str, guard: &Guard) -> Result<String, Cl
     install(systemd, &found, guard)
 }
 
-fn install(systemd: &Systemd, unit: &Unit, guard: &Guard) -> Result<String, CliError> {
+fn install(systemd: &Systemd, unit: &Unit, guard: &GuardCommand) -> Result<String, CliError> {
     if let Some(path) = guard.unfit() {
         return Err(UnitError::OddPath { path: path.to_owned() }.into());
     }
@@ -163,7 +165,7 @@ pub fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
 
 /// A guard before a unit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Standing {
+pub struct InstalledGuard {
     /// The unit.
     pub unit: String,
     /// The file that says so.
@@ -176,11 +178,11 @@ pub struct Standing {
     pub outdated: bool,
     /// The command that decides, if one was found.
     #[serde(skip)]
-    pub guard: Option<Guard>,
+    pub guard: Option<GuardCommand>,
 }
 
 /// Every guard on this host, whoever put it there.
-pub fn standing(systemd: &Systemd) -> Vec<Standing> {
+pub fn standing(systemd: &Systemd) -> Vec<InstalledGuard> {
     let one = |file: PathBuf| {
         let text = fs::read_to_string(&file).ok().filter(|text| guards(text))?;
         let named = if file.extension().is_some_and(|end| end == "conf") { file.parent()? } else { &file };
@@ -190,10 +192,10 @@ pub fn standing(systemd: &Systemd) -> Vec<Standing> {
             return None;
         }
         let own = fs::read_to_string(own_unit(systemd, &unit)).unwrap_or_default();
-        let guard = command_of(&text).or_else(|| command_of(&own)).and_then(Guard::of);
+        let guard = command_of(&text).or_else(|| command_of(&own)).and_then(GuardCommand::of);
         let program = guard.as_ref().map(|guard| guard.program.clone()).unwrap_or_default();
         let works = systemd.root.join(program.trim_start_matches('/')).is_file();
-        Some(Standing { unit, program, works, outdated: is_outdated(&text), guard, file })
+        Some(InstalledGuard { unit, program, works, outdated: is_outdated(&text), guard, file })
     };
     systemd.files().into_iter().filter_map(one).collect()
 }

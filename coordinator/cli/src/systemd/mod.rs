@@ -9,7 +9,7 @@ pub use error::UnitError;
 pub use lockkeeper_adapters::systemd::UnitFacts as Unit;
 
 use crate::error::CliError;
-use lockkeeper_adapters::systemd::{Manager, Refusal};
+use lockkeeper_adapters::systemd::{Manager, ManagerError};
 use std::path::{Path, PathBuf};
 
 /// The way to systemd.
@@ -21,11 +21,11 @@ pub struct Systemd {
     pub manager: Manager,
 }
 
-impl From<Refusal> for CliError {
-    fn from(refusal: Refusal) -> Self {
+impl From<ManagerError> for CliError {
+    fn from(refusal: ManagerError) -> Self {
         match refusal {
-            Refusal::NotStarted(source) => CliError::Start { action: "ask systemctl", source },
-            Refusal::Failed { asked, text } => UnitError::Refused { asked, text }.into(),
+            ManagerError::NotStarted(source) => CliError::Start { action: "ask systemctl", source },
+            ManagerError::Failed { asked, text } => UnitError::Refused { asked, text }.into(),
         }
     }
 }

@@ -8,7 +8,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     pb::{
-        OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
+        OperatorAcceptChangeRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
         OperatorCancelRequest, OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply,
         OperatorConsoleRequest, OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest,
         OperatorLeaveReply, OperatorLeaveRequest, OperatorLogsRequest, OperatorNameRequest,
@@ -193,7 +193,7 @@ impl Operator for Service {
         self.view("members")
     }
 
-    async fn owed(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorView> {
+    async fn temporary_changes(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorView> {
         self.view("changes")
     }
 
@@ -274,7 +274,7 @@ impl Operator for Service {
         self.change(format!("include {} for {}", r.name, r.reason))
     }
 
-    async fn accept_owed(&self, r: Request<OperatorAcceptOwedRequest>) -> Answer<OperatorReply> {
+    async fn accept_change(&self, r: Request<OperatorAcceptChangeRequest>) -> Answer<OperatorReply> {
         let r = r.into_inner();
         self.change(format!("accept {} for {}", r.key, r.reason))
     }

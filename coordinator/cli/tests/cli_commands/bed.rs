@@ -34,7 +34,7 @@ pub const HALTED: &str = include_str!("../../src/render/tests/views/halted.json"
 pub const COMPLETED: &str = include_str!("../../src/render/tests/views/completed.json");
 pub const IDLE: &str = include_str!("../../src/render/tests/views/idle.json");
 pub const MEMBERS: &str = include_str!("../../src/render/tests/views/members.json");
-pub const OWED: &str = include_str!("../../src/render/tests/views/owed.json");
+pub const CHANGES: &str = include_str!("../../src/render/tests/views/owed.json");
 pub const LOCKS: &str = include_str!("../../src/render/tests/views/locks.json");
 pub const HISTORY: &str = include_str!("../../src/render/tests/views/history.json");
 /// The sample cluster file that operators get.

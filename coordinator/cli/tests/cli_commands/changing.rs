@@ -4,7 +4,7 @@ use crate::{
     agent::{applied, rejected},
     bed::{Authority, Bed, IDLE, RUNNING, SAMPLE, plan_text},
 };
-use lockkeeper_core::{identity::Role, plan::OwedKey, rollout::Rejection};
+use lockkeeper_core::{identity::Role, plan::ChangeKey, rollout::Rejection};
 use lockkeeper_proto::pb::{OperatorIssueReply, OperatorReply, OperatorTokenCreateReply};
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -50,7 +50,7 @@ async fn a_rejection_ends_with_4_its_code_and_what_to_do() {
         (&["retry", "3"], Rejection::NotFailed(lockkeeper_core::ids::StepId(3)), "rejected[LK3012]"),
         (
             &["changes", "accept", "front/n9", "--reason", "x"],
-            Rejection::NotOwed(OwedKey("front/n9".into())),
+            Rejection::NothingToRevert(ChangeKey("front/n9".into())),
             "rejected[LK3021]",
         ),
         (

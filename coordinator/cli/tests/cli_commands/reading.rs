@@ -1,6 +1,6 @@
 //! Commands that read: data on stdout, JSON as it came, notes on stderr, exit codes.
 
-use crate::bed::{BEFORE, Bed, HALTED, HISTORY, IDLE, LOCKS, MEMBERS, OWED, RUNNING};
+use crate::bed::{BEFORE, Bed, CHANGES, HALTED, HISTORY, IDLE, LOCKS, MEMBERS, RUNNING};
 use lockkeeper_proto::pb::OperatorCheckReply;
 use serde_json::Value;
 use tonic::Status;
@@ -12,7 +12,7 @@ async fn every_view_is_json_as_it_came_or_text_with_its_source() {
     let views = [
         ("history", HISTORY),
         ("members", MEMBERS),
-        ("changes", OWED),
+        ("changes", CHANGES),
         ("locks", LOCKS),
         ("status", RUNNING),
     ];

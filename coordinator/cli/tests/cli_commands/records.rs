@@ -3,7 +3,7 @@
 use crate::bed::Bed;
 use lockkeeper_core::{
     ids::{ClusterId, ClusterName, Digest, Generation, LogIndex, RequestId},
-    record::{Entry, Head, Script, render, seal},
+    record::{Head, Script, ScriptEntry, render, seal},
     rollout::{Command, Envelope, State, apply},
     time::LogTime,
 };
@@ -30,7 +30,7 @@ fn founding() -> Script {
         to: index,
         live: Some(state.digest()),
     };
-    let entry = Entry { index, envelope, state: Digest(String::new()), audit: Some(state.audit) };
+    let entry = ScriptEntry { index, envelope, state: Digest(String::new()), audit: Some(state.audit) };
     seal(Script { head, base: State::default(), entries: vec![entry], decisions: Vec::new() }).unwrap()
 }
 

@@ -116,7 +116,7 @@ fn ready_straight_after_maint_is_up_on_credit_also_with_a_dead_server() {
     let mut front = Front::start();
     front.set("n2", "drain");
     front.set("n1", "maint");
-    front.n1.take().unwrap().shut();
+    front.n1.take().unwrap().close();
     front.set("n1", "ready");
     let (op, admin, health) = front.state("n1");
     // Up on credit: a check may have taken it down again by now, but never with the health of a proven server.
@@ -129,7 +129,7 @@ fn ready_straight_after_maint_is_up_on_credit_also_with_a_dead_server() {
 fn drain_straight_after_maint_counts_as_up_too_until_a_check_fails() {
     let mut front = Front::start();
     front.set("n1", "maint");
-    front.n1.take().unwrap().shut();
+    front.n1.take().unwrap().close();
     front.set("n1", "drain");
     front.becomes("n1", "DOWN");
     front.logged(r#""op":2,"status":"DRAIN 1/2","cause":"set server front/n1 state drain""#);

@@ -84,7 +84,7 @@ fn script(mut side: Side) -> Vec<String> {
     read.push(settled(&side, "op 2 admin 8"));
     read.push(request(&side, no_cookie));
     read.push(request(&side, cookie));
-    side.held.take().unwrap().shut();
+    side.held.take().unwrap().close();
     read.push(settled(&side, "op 0 admin 8 health 0"));
     read.push(request(&side, cookie));
     read.push(say(&side, "set server front/n1 state ready"));
@@ -104,7 +104,7 @@ fn script(mut side: Side) -> Vec<String> {
     read.push(say(&side, "set server front/n1 state maint"));
     read.push(say(&side, "set server front/n1 health down"));
     read.push(settled(&side, "op 0 admin 1"));
-    side.held.take().unwrap().shut();
+    side.held.take().unwrap().close();
     // The trap: up at once, on a dead server.
     let credit = command(&side.socket, "set server front/n1 state drain; show servers state front");
     let row = credit.lines().find(|line| line.contains(" n1 ")).unwrap();

@@ -18,7 +18,7 @@ pub struct Held {
 struct State {
     released: AtomicBool,
     holds_all: AtomicBool,
-    shut: AtomicBool,
+    closed: AtomicBool,
     waiting: AtomicUsize,
 }
 
@@ -29,7 +29,7 @@ impl Held {
         let shared = Arc::clone(&state);
         let accepting = std::thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                if shared.shut.load(Ordering::SeqCst) {
+                if shared.closed.load(Ordering::SeqCst) {
                     return;
                 }
                 let state = Arc::clone(&shared);
@@ -40,8 +40,8 @@ impl Held {
     }
 
     /// Closes the listener; connections are refused when this returns.
-    pub fn shut(mut self) {
-        self.state.shut.store(true, Ordering::SeqCst);
+    pub fn close(mut self) {
+        self.state.closed.store(true, Ordering::SeqCst);
         // Wakes the accepting thread, which then sees the wish.
         let _ = TcpStream::connect(self.addr);
         self.accepting.take().unwrap().join().unwrap();

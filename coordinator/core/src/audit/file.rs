@@ -47,12 +47,12 @@ pub struct FileFault {
     /// The line, from 1.
     pub line: usize,
     /// What is wrong with it.
-    pub fault: Fault,
+    pub fault: AuditFault,
 }
 
 /// See [`FileFault`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum AuditFault {
     /// The chain breaks here.
     #[error(transparent)]
     Break(#[from] Break),
@@ -67,14 +67,14 @@ pub enum Fault {
     CutOff(&'static str),
 }
 
-impl Fault {
+impl AuditFault {
     /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
-            Fault::Break(found) => found.code(),
-            Fault::Spelling(_) => "LK3604",
-            Fault::Digest => "LK3605",
-            Fault::CutOff(_) => "LK3606",
+            AuditFault::Break(found) => found.code(),
+            AuditFault::Spelling(_) => "LK3604",
+            AuditFault::Digest => "LK3605",
+            AuditFault::CutOff(_) => "LK3606",
         }
     }
 }
@@ -118,17 +118,17 @@ pub fn render(cluster: &ClusterId, source: &str, trail: &Trail) -> String {
 }
 
 /// Reads one line that must be spelled as it is written.
-fn spelled<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
-    let value: T = serde_json::from_slice(bytes).map_err(|e| Fault::Spelling(e.to_string()))?;
+fn spelled<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, AuditFault> {
+    let value: T = serde_json::from_slice(bytes).map_err(|e| AuditFault::Spelling(e.to_string()))?;
     if line(&value).as_bytes() == bytes {
         Ok(value)
     } else {
-        Err(Fault::Spelling("it was reformatted".into()))
+        Err(AuditFault::Spelling("it was reformatted".into()))
     }
 }
 
 /// An entry from its line.
-pub(super) fn entry(bytes: &[u8]) -> Result<AuditEntry, Fault> {
+pub(super) fn entry(bytes: &[u8]) -> Result<AuditEntry, AuditFault> {
     spelled(bytes)
 }
 
@@ -141,19 +141,19 @@ pub fn verify(bytes: &[u8]) -> Result<Verified, FileFault> {
     let at = |line| move |fault| FileFault { line, fault };
     let whole = |bytes: &[u8]| match bytes.strip_suffix(b"\n") {
         Some(rest) => Ok(rest.to_vec()),
-        None => Err(Fault::CutOff("the last line is incomplete")),
+        None => Err(AuditFault::CutOff("the last line is incomplete")),
     };
-    let Some((_, first)) = lines.next() else { return Err(at(1)(Fault::CutOff("it is empty"))) };
+    let Some((_, first)) = lines.next() else { return Err(at(1)(AuditFault::CutOff("it is empty"))) };
     let first: First = whole(first).and_then(|l| spelled(&l)).map_err(at(1))?;
     if first.audit != FORMAT {
-        return Err(at(1)(Fault::Spelling(format!(
+        return Err(at(1)(AuditFault::Spelling(format!(
             "format {}, this version supports {FORMAT}",
             first.audit
         ))));
     }
     let (digest, first) = (first.digest.clone(), first.sealed());
     if first.digest != digest {
-        return Err(at(1)(Fault::Digest));
+        return Err(at(1)(AuditFault::Digest));
     }
     let mut chain = Chain::after(first.after.clone());
     let mut entries = 0;
@@ -166,11 +166,11 @@ pub fn verify(bytes: &[u8]) -> Result<Verified, FileFault> {
             continue;
         }
         let last: Last = spelled(&bytes).map_err(|fault| match entry(&bytes) {
-            Ok(_) => at(number + 1)(Fault::CutOff("the line with the head is missing")),
+            Ok(_) => at(number + 1)(AuditFault::CutOff("the line with the head is missing")),
             Err(_) => at(number)(fault),
         })?;
         if Last::sealed(last.head.clone()).digest != last.digest {
-            return Err(at(number)(Fault::Digest));
+            return Err(at(number)(AuditFault::Digest));
         }
         chain.ends_at(&last.head).map_err(|e| at(number)(e.into()))?;
         let head = chain.head().clone();
@@ -182,5 +182,5 @@ pub fn verify(bytes: &[u8]) -> Result<Verified, FileFault> {
             entries,
         });
     }
-    Err(at(2)(Fault::CutOff("only the first line is there")))
+    Err(at(2)(AuditFault::CutOff("only the first line is there")))
 }

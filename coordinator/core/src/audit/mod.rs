@@ -13,7 +13,7 @@ mod trail;
 
 pub use chain::{Break, Chain};
 pub use entry::AuditEntry;
-pub use file::{Fault, FileFault, Verified, render, verify};
+pub use file::{AuditFault, FileFault, Verified, render, verify};
 pub use trail::{ENTRIES_KEPT, Trail};
 
 use serde::{Deserialize, Serialize};

@@ -21,7 +21,7 @@ use crate::{
     ids::{BalancerName, ClusterName, DatabaseName, MemberName, ProfileName},
     profile::{
         Profile, ProfileCatalog,
-        template::{Part, Template},
+        template::{Template, TemplatePart},
     },
 };
 use agents::Agents;
@@ -138,7 +138,7 @@ fn place(fault: &Fault, parameters: &[(Parameter, Range<usize>)]) -> Option<Rang
         let mut rest = Some(found);
         let mut literal = 0;
         for part in template.parts() {
-            if let Part::Text(text) = part {
+            if let TemplatePart::Text(text) = part {
                 literal += text.len();
                 rest = rest.and_then(|rest| rest.split_once(text.as_str())).map(|(_, rest)| rest);
             }

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_are_found_and_strangers_are_not() {
+    fn slips_are_found_and_unrelated_words_are_not() {
         assert_eq!(closest("addres", ["address", "labels"]), Some("address"));
         assert_eq!(closest("darin", ["drain", "admit"]), Some("drain"));
         assert_eq!(closest("c", ["a", "b"]), None);

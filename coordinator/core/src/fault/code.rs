@@ -92,7 +92,7 @@ codes! {
     /// A database server without an administrator's login.
     MissingAdmin = "LK1210", Error;
     /// A door the engine does not have.
-    DoorNotForEngine = "LK1211", Error;
+    LockoutNotForEngine = "LK1211", Error;
     /// A database's instances do not fit its engine.
     BadInstances = "LK1212", Error;
     /// A login that would pass through the shut door is shared.
@@ -268,17 +268,17 @@ codes! {
     /// A database is upgraded without a backup that was proven.
     LawBackupBeforeUpgrade = "LK2104", Error;
     /// A grant is opened before the door is shut.
-    LawDoorBeforeGrant = "LK2105", Error;
+    LawLockoutBeforeGrant = "LK2105", Error;
     /// A grant's steps are incomplete or out of order.
     LawGrantWhole = "LK2106", Error;
     /// Not exactly one point of no return for a database.
     LawOneUpgrade = "LK2107", Error;
     /// A grant's door worked by its own holder.
-    LawExecutorNotHolder = "LK2108", Error;
+    LawExecutorNotMigrating = "LK2108", Error;
     /// Something owed is not given back on the way forward.
-    LawOwedForward = "LK2109", Error;
+    LawRevertedForward = "LK2109", Error;
     /// Something owed has no undo.
-    LawOwedUndo = "LK2110", Error;
+    LawRevertedOnUndo = "LK2110", Error;
     /// Members may start at the same time, or the first is not the upgrader.
     LawSerialStart = "LK2111", Error;
     /// A member is admitted before it is proven.
@@ -316,11 +316,11 @@ codes! {
     /// The way back after the point of no return has another order.
     LawRestoreOrder = "LK2131", Error;
     /// A plan restores and goes on by itself without an approval, or without a schema that tells whether it may.
-    LawRegrantJudged = "LK2132", Error;
+    LawRegrantChecked = "LK2132", Error;
     /// An adopted plan upgrades, backs up or restores.
     LawAdoptedNoUpgrade = "LK2140", Error;
     /// An adopted plan relies on a schema that is not judged before.
-    LawAdoptedJudged = "LK2141", Error;
+    LawAdoptedChecked = "LK2141", Error;
     /// An adopted plan lets an old release run against the new schema.
     LawAdoptedOldOut = "LK2142", Error;
     /// An adopted plan leaves a member out of a part of the way.

@@ -4,15 +4,15 @@ use super::*;
 use std::fmt::Write as _;
 use strum::VariantArray as _;
 
-const IDENTITIES: [Identity; 4] =
-    [Identity::None, Identity::InOrder, Identity::Isolated, Identity::Suspicious];
-const STANDINGS: [Standing; 6] = [
-    Standing::Idle,
-    Standing::Untouched,
-    Standing::Stopped,
-    Standing::Starting,
-    Standing::Started,
-    Standing::Excluded,
+const IDENTITIES: [IdentityMatch; 4] =
+    [IdentityMatch::None, IdentityMatch::InOrder, IdentityMatch::Isolated, IdentityMatch::Suspicious];
+const STANDINGS: [MemberStanding; 6] = [
+    MemberStanding::Idle,
+    MemberStanding::Untouched,
+    MemberStanding::Stopped,
+    MemberStanding::Starting,
+    MemberStanding::Started,
+    MemberStanding::Excluded,
 ];
 const KNOWN: [Knowledge; 4] = [Knowledge::Committed, Knowledge::Young, Knowledge::Old, Knowledge::Nothing];
 const DATABASES: [Databases; 6] = [
@@ -25,13 +25,13 @@ const DATABASES: [Databases; 6] = [
 ];
 
 /// Every combination there is.
-fn all() -> Vec<Seen> {
+fn all() -> Vec<GuardFacts> {
     let mut all = Vec::new();
     for identity in IDENTITIES {
         for opened in [false, true] {
             for standing in STANDINGS {
                 for knowledge in KNOWN {
-                    all.extend(DATABASES.map(|databases| Seen {
+                    all.extend(DATABASES.map(|databases| GuardFacts {
                         identity,
                         standing,
                         knowledge,
@@ -49,14 +49,14 @@ fn all() -> Vec<Seen> {
 #[test]
 fn the_table_prints_itself() {
     let mut text = String::new();
-    let verdicts = |of: &dyn Fn(&Seen) -> bool| -> BTreeSet<Verdict> {
+    let verdicts = |of: &dyn Fn(&GuardFacts) -> bool| -> BTreeSet<GuardVerdict> {
         all().into_iter().filter(|seen| of(seen)).map(guard).collect()
     };
-    for identity in [Identity::None, Identity::Isolated, Identity::Suspicious] {
+    for identity in [IdentityMatch::None, IdentityMatch::Isolated, IdentityMatch::Suspicious] {
         let verdicts = verdicts(&|seen| seen.identity == identity);
         writeln!(text, "identity {identity:?}, whatever else: {verdicts:?}").unwrap();
     }
-    let opened = verdicts(&|seen| seen.identity == Identity::InOrder && seen.opened);
+    let opened = verdicts(&|seen| seen.identity == IdentityMatch::InOrder && seen.opened);
     writeln!(text, "guard opened, whatever else: {opened:?}\n").unwrap();
     write!(text, "{:<24}", "standing, knowledge").unwrap();
     for databases in DATABASES {
@@ -66,8 +66,13 @@ fn the_table_prints_itself() {
         for knowledge in KNOWN {
             write!(text, "\n{:<24}", format!("{standing:?}, {knowledge:?}")).unwrap();
             for databases in DATABASES {
-                let seen =
-                    Seen { identity: Identity::InOrder, standing, knowledge, databases, opened: false };
+                let seen = GuardFacts {
+                    identity: IdentityMatch::InOrder,
+                    standing,
+                    knowledge,
+                    databases,
+                    opened: false,
+                };
                 write!(text, "{:<20}", format!("{:?}", guard(seen))).unwrap();
             }
         }
@@ -81,26 +86,26 @@ fn the_table_prints_itself() {
 fn what_must_never_start_never_does_and_what_is_healthy_does() {
     for seen in all() {
         let starts = guard(seen).starts();
-        if seen.identity == Identity::Suspicious {
+        if seen.identity == IdentityMatch::Suspicious {
             assert!(!starts, "(1) a clone, opened or not: {seen:?}");
         }
-        if seen.identity == Identity::None {
+        if seen.identity == IdentityMatch::None {
             assert!(starts, "a purged package leaves it startable: {seen:?}");
         }
-        if seen.identity != Identity::InOrder {
+        if seen.identity != IdentityMatch::InOrder {
             continue;
         }
         if seen.opened {
             assert!(starts, "a person's word: {seen:?}");
             continue;
         }
-        if seen.standing == Standing::Stopped {
+        if seen.standing == MemberStanding::Stopped {
             assert!(!starts, "(2) stopped by a rollout: {seen:?}");
         }
-        if seen.standing == Standing::Excluded {
+        if seen.standing == MemberStanding::Excluded {
             assert!(!starts, "(2) left out by a person: {seen:?}");
         }
-        let asked = seen.standing == Standing::Starting && seen.knowledge == Knowledge::Committed;
+        let asked = seen.standing == MemberStanding::Starting && seen.knowledge == Knowledge::Committed;
         if asked {
             assert!(starts, "(3) the group starts it: {seen:?}");
         }
@@ -113,10 +118,10 @@ fn what_must_never_start_never_does_and_what_is_healthy_does() {
         }
         let silent = matches!(seen.databases, Databases::Unread | Databases::NeverSeen);
         if ungoverned && silent {
-            let trusted = seen.standing == Standing::Idle && seen.knowledge == Knowledge::Young;
+            let trusted = seen.standing == MemberStanding::Idle && seen.knowledge == Knowledge::Young;
             assert_eq!(starts, trusted, "(5) only a young idle word: {seen:?}");
         }
-        if seen.standing == Standing::Idle && seen.databases == Databases::Fit {
+        if seen.standing == MemberStanding::Idle && seen.databases == Databases::Fit {
             assert!(starts, "no quorum and no agent must not stop a healthy one: {seen:?}");
         }
     }
@@ -129,7 +134,7 @@ fn older_knowledge_is_never_bolder() {
     for seen in all() {
         let Some(at) = KNOWN.iter().position(|k| *k == seen.knowledge) else { continue };
         for knowledge in KNOWN.into_iter().skip(at) {
-            let less = guard(Seen { knowledge, ..seen });
+            let less = guard(GuardFacts { knowledge, ..seen });
             assert!(guard(seen).starts() || !less.starts(), "{seen:?} with {knowledge:?}: {less:?}");
         }
     }
@@ -174,21 +179,21 @@ fn a_plans_word_on_a_schema_counts_before_what_was_seen() {
 /// a server that was only moved starts with a quorum, or by a person's word.
 #[test]
 fn a_database_at_another_place_starts_nobody_without_a_quorum() {
-    let seen = |knowledge, opened| Seen {
-        identity: Identity::InOrder,
-        standing: Standing::Idle,
+    let seen = |knowledge, opened| GuardFacts {
+        identity: IdentityMatch::InOrder,
+        standing: MemberStanding::Idle,
         knowledge,
         databases: unread(true),
         opened,
     };
     for knowledge in [Knowledge::Young, Knowledge::Old, Knowledge::Nothing] {
-        assert_eq!(guard(seen(knowledge, false)), Verdict::Refuse(Reason::Unlike));
-        assert_eq!(guard(seen(knowledge, true)), Verdict::Warn(Reason::Opened));
+        assert_eq!(guard(seen(knowledge, false)), GuardVerdict::Refuse(Reason::Unlike));
+        assert_eq!(guard(seen(knowledge, true)), GuardVerdict::Warn(Reason::Opened));
     }
-    assert_eq!(guard(seen(Knowledge::Committed, false)), Verdict::Warn(Reason::Unlike));
+    assert_eq!(guard(seen(Knowledge::Committed, false)), GuardVerdict::Warn(Reason::Unlike));
     // One that is merely down speaks neither for nor against it.
-    let down = Seen { databases: unread(false), ..seen(Knowledge::Young, false) };
-    assert_eq!(guard(down), Verdict::Warn(Reason::LastKnown));
+    let down = GuardFacts { databases: unread(false), ..seen(Knowledge::Young, false) };
+    assert_eq!(guard(down), GuardVerdict::Warn(Reason::LastKnown));
 }
 
 #[test]

@@ -18,7 +18,7 @@ const ON_ITS_WAY: Millis = Millis(2_000);
 
 /// Where the address leads under which the others reach this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum AddressLocation {
     /// To this host, or it never did: then it tells nothing.
     Here,
     /// It led to this host when the group was last heard, now it does not, and nobody answers there.
@@ -48,7 +48,7 @@ pub struct Asked {
     /// What the peers said.
     pub heard: Heard,
     /// Where this node's address leads.
-    pub place: Place,
+    pub place: AddressLocation,
 }
 
 /// Whom the group's word is about.
@@ -72,16 +72,16 @@ pub fn whose(asked: Asked) -> Whose {
         Heard::Unknown | Heard::Never => None,
         Heard::Ago(silence) => Some(silence),
     };
-    if asked.place == Place::Taken
+    if asked.place == AddressLocation::Taken
         || silence.is_some_and(|silence| silence.0.saturating_add(ON_ITS_WAY.0) < asked.without.0)
     {
         return Whose::Another;
     }
     match (asked.heard, asked.place) {
         (Heard::Unknown, _) if asked.waited < PATIENCE => Whose::Open,
-        (Heard::Unknown, Place::Left) if asked.waited < ADDRESS_WITHIN => Whose::Open,
-        (Heard::Unknown, Place::Left | Place::Taken) => Whose::Astray,
-        (Heard::Unknown, Place::Here) => Whose::Nobody,
+        (Heard::Unknown, AddressLocation::Left) if asked.waited < ADDRESS_WITHIN => Whose::Open,
+        (Heard::Unknown, AddressLocation::Left | AddressLocation::Taken) => Whose::Astray,
+        (Heard::Unknown, AddressLocation::Here) => Whose::Nobody,
         (Heard::Never | Heard::Ago(_), _) if asked.without < PATIENCE => Whose::Open,
         // An agent that is stopped for maintenance, also on a host that got another address meanwhile.
         (Heard::Never | Heard::Ago(_), _) => Whose::This,
@@ -92,7 +92,7 @@ pub fn whose(asked: Asked) -> Whose {
 mod tests {
     use super::*;
 
-    fn at(ms: u64, heard: Heard, place: Place) -> Whose {
+    fn at(ms: u64, heard: Heard, place: AddressLocation) -> Whose {
         whose(Asked { without: Millis(ms), waited: Millis(ms), heard, place })
     }
 
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn an_agent_that_is_heard_while_this_host_has_none_is_anothers() {
         for silence in [0, 900, 1_900, 3_900] {
-            let heard = |ms| at(ms, Heard::Ago(Millis(silence)), Place::Here);
+            let heard = |ms| at(ms, Heard::Ago(Millis(silence)), AddressLocation::Here);
             assert_eq!(heard(PATIENCE.0), Whose::Another, "{silence}");
             for ms in (0..PATIENCE.0).step_by(100) {
                 assert_ne!(heard(ms), Whose::This, "{silence} at {ms}");
@@ -115,18 +115,22 @@ mod tests {
             for ms in (0..20_000).step_by(100) {
                 let heard = Heard::Ago(Millis(u64::saturating_sub(ms, late)));
                 let wanted = if ms < PATIENCE.0 { Whose::Open } else { Whose::This };
-                assert_eq!(at(ms, heard, Place::Here), wanted, "{late} at {ms}");
-                assert_eq!(at(ms, heard, Place::Left), wanted, "it got another address; {late} at {ms}");
+                assert_eq!(at(ms, heard, AddressLocation::Here), wanted, "{late} at {ms}");
+                assert_eq!(
+                    at(ms, heard, AddressLocation::Left),
+                    wanted,
+                    "it got another address; {late} at {ms}"
+                );
             }
         }
-        assert_eq!(at(PATIENCE.0, Heard::Never, Place::Here), Whose::This, "the leader is new");
+        assert_eq!(at(PATIENCE.0, Heard::Never, AddressLocation::Here), Whose::This, "the leader is new");
     }
 
     #[test]
     fn a_machine_in_this_nodes_place_is_the_node_whatever_the_peers_say() {
         for heard in [Heard::Unknown, Heard::Never, Heard::Ago(Millis(3_600_000))] {
             for ms in [0, PATIENCE.0] {
-                assert_eq!(at(ms, heard, Place::Taken), Whose::Another, "{heard:?} at {ms}");
+                assert_eq!(at(ms, heard, AddressLocation::Taken), Whose::Another, "{heard:?} at {ms}");
             }
         }
     }
@@ -134,14 +138,14 @@ mod tests {
     /// After a power failure nobody leads for a while, and every host is where it was.
     #[test]
     fn without_a_quorum_a_host_counts_where_its_node_was() {
-        assert_eq!(at(PATIENCE.0 - 1, Heard::Unknown, Place::Here), Whose::Open);
-        assert_eq!(at(PATIENCE.0, Heard::Unknown, Place::Here), Whose::Nobody);
+        assert_eq!(at(PATIENCE.0 - 1, Heard::Unknown, AddressLocation::Here), Whose::Open);
+        assert_eq!(at(PATIENCE.0, Heard::Unknown, AddressLocation::Here), Whose::Nobody);
     }
 
     #[test]
     fn a_host_whose_address_comes_late_is_waited_for() {
-        assert_eq!(at(20_000, Heard::Unknown, Place::Left), Whose::Open);
-        assert_eq!(at(20_000, Heard::Never, Place::Here), Whose::This);
-        assert_eq!(at(ADDRESS_WITHIN.0, Heard::Unknown, Place::Left), Whose::Astray);
+        assert_eq!(at(20_000, Heard::Unknown, AddressLocation::Left), Whose::Open);
+        assert_eq!(at(20_000, Heard::Never, AddressLocation::Here), Whose::This);
+        assert_eq!(at(ADDRESS_WITHIN.0, Heard::Unknown, AddressLocation::Left), Whose::Astray);
     }
 }

@@ -55,7 +55,7 @@ pub fn names_a_difference(entry: &str) -> bool {
 
 /// An unclassified property that a copy has in another way.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Difference {
+pub struct PropertyDifference {
     /// Which.
     pub property: Property,
     /// Its value in the live database, if it is there.
@@ -64,7 +64,7 @@ pub struct Difference {
     pub restored: Option<String>,
 }
 
-impl Difference {
+impl PropertyDifference {
     /// The entry that accepts just this. For a definition it holds a digest of both texts, so it accepts no other change of it.
     pub fn entry(&self) -> String {
         if self.property.name == DEFINITION { self.with_values() } else { self.property.on_this_object() }
@@ -84,13 +84,13 @@ impl Difference {
 
 /// What a comparison found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum InventoryVerdict {
     /// The copy is the same database, but for these accepted differences.
-    Same(Vec<Difference>),
+    Same(Vec<PropertyDifference>),
     /// It lost data or behaves in another way: each line of content that only one side has.
     Differs(Vec<String>),
     /// Its content is the same, and these differences are not accepted.
-    Unclassified(Vec<Difference>),
+    Unclassified(Vec<PropertyDifference>),
 }
 
 /// See the module.
@@ -141,13 +141,13 @@ impl Inventory {
     }
 
     /// Compares the live database, `self`, with a restored copy. `accepted` is `accept_differences` of the cluster file.
-    pub fn compare(&self, copy: &Self, accepted: &[String]) -> Verdict {
+    pub fn compare(&self, copy: &Self, accepted: &[String]) -> InventoryVerdict {
         let mut lines: Vec<_> = self.beyond(copy, "live").chain(copy.beyond(self, "restored")).collect();
         if !lines.is_empty() {
             // The two forms of a changed line come to stand together.
             lines.sort_unstable();
             let told = lines.into_iter().map(|(kind, line, side)| format!("{kind}: only {side}: {line}"));
-            return Verdict::Differs(told.collect());
+            return InventoryVerdict::Differs(told.collect());
         }
         let properties: BTreeSet<&Property> =
             self.unclassified.keys().chain(copy.unclassified.keys()).collect();
@@ -155,7 +155,7 @@ impl Inventory {
             let [live, restored] = [self, copy].map(|side| side.unclassified.get(property));
             let [shown, shown_restored] =
                 [live, restored].map(|values| values.map(|values| values.join(" | ")));
-            (live != restored).then(|| Difference {
+            (live != restored).then(|| PropertyDifference {
                 property: property.clone(),
                 live: shown,
                 restored: shown_restored,
@@ -163,7 +163,7 @@ impl Inventory {
         });
         let (known, open): (Vec<_>, Vec<_>) =
             differences.partition(|difference| difference.is_accepted(accepted));
-        if open.is_empty() { Verdict::Same(known) } else { Verdict::Unclassified(open) }
+        if open.is_empty() { InventoryVerdict::Same(known) } else { InventoryVerdict::Unclassified(open) }
     }
 
     /// Lines that are here more often than in `other`.

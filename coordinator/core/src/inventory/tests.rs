@@ -9,9 +9,9 @@ fn inventory(content: &[&str], unclassified: &[(&str, &str, &str)]) -> Inventory
     all
 }
 
-fn open(verdict: Verdict) -> Vec<String> {
-    let Verdict::Unclassified(differences) = verdict else { panic!("{verdict:?}") };
-    differences.iter().map(Difference::entry).collect()
+fn open(verdict: InventoryVerdict) -> Vec<String> {
+    let InventoryVerdict::Unclassified(differences) = verdict else { panic!("{verdict:?}") };
+    differences.iter().map(PropertyDifference::entry).collect()
 }
 
 #[test]
@@ -20,9 +20,12 @@ fn no_entry_accepts_a_difference_of_content() {
     let everything =
         ["column *: a", "column a: a", "column: only live: a", "column *: definition"].map(str::to_owned);
     for copy in [&["a", "b"][..], &["a", "b", "b"], &["a", "a", "b", "c"]] {
-        assert!(matches!(live.compare(&inventory(copy, &[]), &everything), Verdict::Differs(_)), "{copy:?}");
+        assert!(
+            matches!(live.compare(&inventory(copy, &[]), &everything), InventoryVerdict::Differs(_)),
+            "{copy:?}"
+        );
     }
-    assert_eq!(live.compare(&inventory(&["b", "a", "a"], &[]), &[]), Verdict::Same(Vec::new()));
+    assert_eq!(live.compare(&inventory(&["b", "a", "a"], &[]), &[]), InventoryVerdict::Same(Vec::new()));
 }
 
 #[test]
@@ -34,7 +37,7 @@ fn an_entry_accepts_one_property_of_one_object_or_of_all() {
     assert!(entries.iter().all(|entry| names_a_difference(entry)));
     assert_eq!(open(live.compare(&copy, &entries[..1])), entries[1..]);
     assert_eq!(open(live.compare(&copy, &["column *: option x".to_owned()])), entries[2..]);
-    assert!(matches!(live.compare(&copy, &entries), Verdict::Same(accepted) if accepted.len() == 3));
+    assert!(matches!(live.compare(&copy, &entries), InventoryVerdict::Same(accepted) if accepted.len() == 3));
 }
 
 #[test]
@@ -42,7 +45,7 @@ fn an_accepted_definition_accepts_no_other_change_of_it() {
     let [live, copy, damaged] =
         ["a > 0", "(a > 0)", "a > 1"].map(|text| inventory(&[], &[("t.a", DEFINITION, text)]));
     let entries = open(live.compare(&copy, &[]));
-    assert!(matches!(live.compare(&copy, &entries), Verdict::Same(_)));
+    assert!(matches!(live.compare(&copy, &entries), InventoryVerdict::Same(_)));
     assert_ne!(open(live.compare(&damaged, &entries)), entries);
 }
 

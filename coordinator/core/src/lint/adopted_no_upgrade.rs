@@ -12,8 +12,8 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let forbidden = matches!(
             step.action.kind(),
             ActionKind::UpgradeDatabase
-                | ActionKind::MintCredential
-                | ActionKind::AdmitHolder
+                | ActionKind::CreateLogin
+                | ActionKind::AdmitMigration
                 | ActionKind::CloseGrant
                 | ActionKind::Backup
                 | ActionKind::ProveBackup
@@ -27,7 +27,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in case.every_step() {
         if let crate::plan::Target::Balancer(balancer, member) = &step.target
             && case.plan.bound.out.get(balancer).is_some_and(|servers| servers.contains_key(member))
-            && (step.owes.is_some() || step.settles.is_some())
+            && (step.makes_change.is_some() || step.settles.is_some())
         {
             let text = format!(
                 "{member} was disabled in {balancer} before this plan, so that is not a temporary change to revert"

@@ -22,7 +22,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 | ActionKind::StartService
                 | ActionKind::Admit
                 | ActionKind::ProveNoWriters
-                | ActionKind::ShutDoor
+                | ActionKind::LockOut
         );
         for member in old().filter(|_| relies) {
             if !graph.any_before(graph.on_member(ActionKind::StopService, member), step) {
@@ -44,13 +44,13 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                     fault(step, format!("{to} is not staged there before it, or it switches to another"));
                 }
             }
-            Action::ShutDoor(shut) => {
-                let quiet = graph.on_database(ActionKind::ProveNoWriters, &shut.database);
+            Action::LockOut(lockout) => {
+                let quiet = graph.on_database(ActionKind::ProveNoWriters, &lockout.database);
                 if !graph.any_before(quiet, step) {
                     fault(step, "there is no check for connected clients before it".to_owned());
                 }
             }
-            Action::OpenDoor(_) => {
+            Action::Unlock(_) => {
                 for switch in graph.of(ActionKind::SwitchRelease).filter(|s| !graph.before(s, step)) {
                     fault(step, format!("{} is not switched before it", switch.target));
                 }
@@ -58,21 +58,21 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             _ => {}
         }
     }
-    for step in case.undo.steps().filter(|s| s.action.kind() != ActionKind::OpenDoor || s.settles.is_none()) {
+    for step in case.undo.steps().filter(|s| s.action.kind() != ActionKind::Unlock || s.settles.is_none()) {
         fault(step, "the rollback of this plan may only unlock a database".to_owned());
     }
     for step in case.restore.steps() {
         fault(step, "there is no backup to restore".to_owned());
     }
-    let door = |steps: &mut dyn Iterator<Item = &Step>| {
+    let unlocked = |steps: &mut dyn Iterator<Item = &Step>| {
         steps
-            .filter(|s| s.action.kind() == ActionKind::OpenDoor)
+            .filter(|s| s.action.kind() == ActionKind::Unlock)
             .filter_map(|s| s.settles.clone())
             .collect::<Vec<_>>()
     };
-    for shut in graph.of(ActionKind::ShutDoor) {
-        if !shut.owes.as_ref().is_some_and(|key| door(&mut case.undo.steps()).contains(key)) {
-            let text = format!("the rollback does not unlock {}", shut.target);
+    for lockout in graph.of(ActionKind::LockOut) {
+        if !lockout.makes_change.as_ref().is_some_and(|key| unlocked(&mut case.undo.steps()).contains(key)) {
+            let text = format!("the rollback does not unlock {}", lockout.target);
             faults.push(broken_whole(FaultCode::LawAdoptedOldOut, text));
         }
     }
@@ -92,9 +92,9 @@ fn starts(
     if !graph.any_before(graph.on_member(ActionKind::SwitchRelease, member), step) {
         fault(step, format!("{member} is not switched before it"));
     }
-    for shut in graph.of(ActionKind::ShutDoor) {
-        let Target::Database(database) = &shut.target else { continue };
-        if !graph.any_before(graph.on_database(ActionKind::OpenDoor, database), step) {
+    for lockout in graph.of(ActionKind::LockOut) {
+        let Target::Database(database) = &lockout.target else { continue };
+        if !graph.any_before(graph.on_database(ActionKind::Unlock, database), step) {
             fault(step, format!("{database} is not unlocked before it"));
         }
     }

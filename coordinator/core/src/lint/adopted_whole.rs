@@ -51,7 +51,7 @@ fn new(case: &Case<'_>, member: &MemberName, faults: &mut Vec<Fault>) {
     for step in case.every_step() {
         let about = matches!(&step.target, Target::Member(m) | Target::Balancer(_, m) if m == member);
         let harmless = matches!(step.action.kind(), ActionKind::Prove | ActionKind::Admit);
-        if about && (!harmless || step.owes.is_some() || step.settles.is_some()) {
+        if about && (!harmless || step.makes_change.is_some() || step.settles.is_some()) {
             let text =
                 format!("{member} already has {} and may only be health-checked and enabled", case.plan.to);
             faults.push(broken(FaultCode::LawAdoptedWhole, step, text));

@@ -2,7 +2,7 @@
 
 use super::{Case, broken};
 use crate::{
-    cluster::Door,
+    cluster::LockoutMethod,
     fault::{Fault, FaultCode},
     plan::{Action, action::CredentialDelivery},
 };
@@ -18,7 +18,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             ));
             continue;
         };
-        if spec.door == Door::Login && upgrade.credential == CredentialDelivery::None {
+        if spec.lockout == LockoutMethod::Login && upgrade.credential == CredentialDelivery::None {
             faults.push(
                 broken(
                     FaultCode::LawCredentialDelivered,

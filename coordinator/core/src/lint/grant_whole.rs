@@ -8,8 +8,8 @@ use crate::{
 };
 
 const GROUP: [ActionKind; 4] = [
-    ActionKind::MintCredential,
-    ActionKind::AdmitHolder,
+    ActionKind::CreateLogin,
+    ActionKind::AdmitMigration,
     ActionKind::UpgradeDatabase,
     ActionKind::CloseGrant,
 ];

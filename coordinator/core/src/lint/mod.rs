@@ -3,7 +3,7 @@
 //! It shares no code with the planner and knows no profile: it looks at the finished plan alone, so a mistake in the
 //! planner does not excuse itself. Its codes are `LK21xx`.
 
-mod adopted_judged;
+mod adopted_checked;
 mod adopted_no_upgrade;
 mod adopted_old_out;
 mod adopted_whole;
@@ -11,25 +11,25 @@ mod answered;
 mod clean_up;
 mod credential_delivered;
 mod deadlines;
-mod door_before_grant;
 mod drain_before_stop;
-mod executor_not_holder;
+mod executor_not_migrating;
 mod files_with_set;
 mod grant_whole;
 mod graph;
+mod lockout_before_grant;
 mod no_lost_writes;
 mod no_secret;
 mod nobody_forgotten;
 mod one_upgrade;
 mod order;
-mod owed_forward;
-mod owed_undo;
 mod proof_before_admit;
 mod proven_backup;
 mod ready_before_start;
-mod regrant_judged;
+mod regrant_checked;
 mod restore_order;
 mod restore_whole;
+mod reverted_forward;
+mod reverted_on_undo;
 mod rolling;
 mod serial_start;
 mod settings_held;
@@ -70,13 +70,13 @@ const LAWS: [Law; 26] = [
     drain_before_stop::law,
     stop_before_database::law,
     proven_backup::law,
-    door_before_grant::law,
+    lockout_before_grant::law,
     grant_whole::law,
     one_upgrade::law,
-    executor_not_holder::law,
+    executor_not_migrating::law,
     two_executors::law,
-    owed_forward::law,
-    owed_undo::law,
+    reverted_forward::law,
+    reverted_on_undo::law,
     serial_start::law,
     ready_before_start::law,
     proof_before_admit::law,
@@ -88,7 +88,7 @@ const LAWS: [Law; 26] = [
     restore_whole::law,
     restore_order::law,
     answered::law,
-    regrant_judged::law,
+    regrant_checked::law,
     files_with_set::law,
     settings_held::law,
     no_lost_writes::law,
@@ -97,10 +97,10 @@ const LAWS: [Law; 26] = [
 /// The laws of a plan with strategy `rolling`: no database, no grant, no outage; what it must do instead is in `rolling`.
 const ROLLING: [Law; 10] = [
     drain_before_stop::law,
-    executor_not_holder::law,
+    executor_not_migrating::law,
     two_executors::law,
-    owed_forward::law,
-    owed_undo::law,
+    reverted_forward::law,
+    reverted_on_undo::law,
     proof_before_admit::law,
     nobody_forgotten::law,
     no_secret::law,
@@ -112,21 +112,21 @@ const ROLLING: [Law; 10] = [
 const ADOPTED: [Law; 13] = [
     staged_before_outage::law,
     drain_before_stop::law,
-    executor_not_holder::law,
+    executor_not_migrating::law,
     two_executors::law,
-    owed_forward::law,
+    reverted_forward::law,
     serial_start::law,
     proof_before_admit::law,
     no_secret::law,
     deadlines::law,
     adopted_no_upgrade::law,
-    adopted_judged::law,
+    adopted_checked::law,
     adopted_old_out::law,
     adopted_whole::law,
 ];
 
 /// The laws of a plan that removes what earlier rollouts left.
-const CLEAN_UP: [Law; 4] = [executor_not_holder::law, no_secret::law, deadlines::law, clean_up::law];
+const CLEAN_UP: [Law; 4] = [executor_not_migrating::law, no_secret::law, deadlines::law, clean_up::law];
 
 /// Everything about a plan that breaks a law. A report without errors means that the plan may be applied.
 pub fn lint(plan: &Plan) -> Report {

@@ -62,7 +62,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let mut installed = graph.on_member(ActionKind::ChangeSetting, member).filter(installs);
         let given = |change: &Step| {
             let back = case.restore.on_member(ActionKind::RestoreSetting, member);
-            case.restore.any_before(back.filter(|s| s.settles == change.owes), start)
+            case.restore.any_before(back.filter(|s| s.settles == change.makes_change), start)
         };
         if let Some(change) = installed.find(|change| !given(change)) {
             fault(start, format!("what step {} installed is not removed before it", change.id));
@@ -74,7 +74,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         .chain(back.into_iter().flat_map(|way| way.of(ActionKind::StartService).map(move |s| (way, s))))
     {
         for database in case.plan.targets.databases.keys() {
-            if !graph.any_before(graph.on_database(ActionKind::OpenDoor, database), start) {
+            if !graph.any_before(graph.on_database(ActionKind::Unlock, database), start) {
                 fault(start, format!("{database} is not unlocked before it"));
             }
         }

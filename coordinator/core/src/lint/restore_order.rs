@@ -23,13 +23,14 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     }
     for restore in graph.of(ActionKind::RestoreDatabase) {
         let Target::Database(database) = &restore.target else { continue };
-        let shut = graph.on_database(ActionKind::ShutDoor, database).find(|shut| graph.before(shut, restore));
-        match shut {
+        let lockout =
+            graph.on_database(ActionKind::LockOut, database).find(|lockout| graph.before(lockout, restore));
+        match lockout {
             None => fault(restore, format!("clients are not locked out of {database} before it")),
-            Some(shut)
-                if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), shut) =>
+            Some(lockout)
+                if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), lockout) =>
             {
-                fault(shut, format!("{database} is not checked for connected clients before it"));
+                fault(lockout, format!("{database} is not checked for connected clients before it"));
             }
             Some(_) => {}
         }
@@ -44,7 +45,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             fault(switch, format!("it does not switch to {}", case.plan.from));
         }
     }
-    for open in graph.of(ActionKind::OpenDoor) {
+    for open in graph.of(ActionKind::Unlock) {
         for earlier in graph
             .of(ActionKind::SwitchRelease)
             .chain(graph.of(ActionKind::RestoreDatabase))

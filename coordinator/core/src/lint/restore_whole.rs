@@ -4,7 +4,7 @@
 use super::{Case, broken, broken_whole};
 use crate::{
     fault::{Fault, FaultCode},
-    plan::{Action, ActionKind, OwedKey, Target},
+    plan::{Action, ActionKind, ChangeKey, Target},
 };
 use std::collections::BTreeSet;
 
@@ -18,8 +18,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     }
     databases(case, faults);
     members(case, faults);
-    let given: BTreeSet<&OwedKey> = case.restore.steps().filter_map(|s| s.settles.as_ref()).collect();
-    for step in case.forward.steps().filter(|s| s.owes.as_ref().is_some_and(|key| !given.contains(key))) {
+    let given: BTreeSet<&ChangeKey> = case.restore.steps().filter_map(|s| s.settles.as_ref()).collect();
+    for step in
+        case.forward.steps().filter(|s| s.makes_change.as_ref().is_some_and(|key| !given.contains(key)))
+    {
         faults.push(broken(FaultCode::LawRestoreWhole, step, "the restore does not revert its change"));
     }
     for step in case.restore.steps() {
@@ -28,10 +30,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             ActionKind::Drain
                 | ActionKind::StopService
                 | ActionKind::ProveNoWriters
-                | ActionKind::ShutDoor
+                | ActionKind::LockOut
                 | ActionKind::RestoreDatabase
                 | ActionKind::SwitchRelease
-                | ActionKind::OpenDoor
+                | ActionKind::Unlock
                 | ActionKind::StartService
                 | ActionKind::Prove
                 | ActionKind::Admit

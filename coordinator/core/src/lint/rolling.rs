@@ -5,7 +5,7 @@ use super::{Case, broken, broken_whole, graph::Graph};
 use crate::{
     fault::{Fault, FaultCode},
     ids::MemberName,
-    plan::{Action, ActionKind, OwedKey, Phase, Step, Target},
+    plan::{Action, ActionKind, ChangeKey, Phase, Step, Target},
 };
 use std::collections::BTreeSet;
 
@@ -185,11 +185,11 @@ fn forward(case: &Case<'_>, faults: &mut Vec<Fault>) {
 /// The way back puts back only who is out, and takes nobody's service without draining it first.
 fn back(case: &Case<'_>, faults: &mut Vec<Fault>) {
     let graph = &case.undo;
-    let owed: BTreeSet<(&OwedKey, &MemberName)> = case
+    let changes: BTreeSet<(&ChangeKey, &MemberName)> = case
         .forward
         .of(ActionKind::Drain)
         .filter_map(|drain| match &drain.target {
-            Target::Balancer(_, member) => Some((drain.owes.as_ref()?, member)),
+            Target::Balancer(_, member) => Some((drain.makes_change.as_ref()?, member)),
             Target::Member(_) | Target::Database(_) | Target::Maintenance(_) => None,
         })
         .collect();
@@ -200,9 +200,9 @@ fn back(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 && case
                     .forward
                     .on_member(ActionKind::StopService, member)
-                    .any(|stop| stop.owes.as_ref() == Some(key))
+                    .any(|stop| stop.makes_change.as_ref() == Some(key))
         };
-        if !step.while_owed.as_ref().is_some_and(|key| owed.contains(&(key, member)) || stopped(key)) {
+        if !step.while_changed.as_ref().is_some_and(|key| changes.contains(&(key, member)) || stopped(key)) {
             faults.push(broken(FaultCode::LawRolling, step, "it would change a member that is not drained"));
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let Target::Member(member) = &stop.target else { continue };
         for back in case.forward.on_member(ActionKind::RestoreSetting, member) {
             let again = case.restore.on_member(ActionKind::ChangeSetting, member);
-            if !case.restore.any_before(again.filter(|change| change.owes == back.settles), stop) {
+            if !case.restore.any_before(again.filter(|change| change.makes_change == back.settles), stop) {
                 let text =
                     format!("the setting that step {} reverts is not changed again before it", back.id);
                 faults.push(broken(FaultCode::LawSettingsHeld, stop, text));

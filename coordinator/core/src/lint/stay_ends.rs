@@ -81,7 +81,7 @@ fn restart(
     let kinds = groups.iter().filter_map(|group| group.first()).map(|step| step.action.kind());
     // The same servers as before, and what is taken is given back under the same keys.
     let alike = |kind: ActionKind| {
-        let place = |step: &Step| (step.target.clone(), step.owes.clone(), step.settles.clone());
+        let place = |step: &Step| (step.target.clone(), step.makes_change.clone(), step.settles.clone());
         let before = graph.on_balancer(kind, member).chain(graph.on_member(kind, member));
         pass.iter().copied().filter(|step| step.action.kind() == kind).map(place).eq(before.map(place))
     };

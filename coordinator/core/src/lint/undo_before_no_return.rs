@@ -3,23 +3,23 @@
 use super::{Case, broken};
 use crate::{
     fault::{Fault, FaultCode},
-    plan::{ActionKind, OwedKey, Step},
+    plan::{ActionKind, ChangeKey, Step},
 };
 use std::collections::BTreeMap;
 
 pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     let graph = &case.forward;
     let irreversible: Vec<&Step> = graph.steps().filter(|s| s.irreversible).collect();
-    let mut owing: BTreeMap<&OwedKey, &Step> = BTreeMap::new();
+    let mut unreverted: BTreeMap<&ChangeKey, &Step> = BTreeMap::new();
     for step in graph.steps() {
-        if let Some(key) = &step.owes {
-            owing.entry(key).or_insert(step);
+        if let Some(key) = &step.makes_change {
+            unreverted.entry(key).or_insert(step);
         }
     }
     for step in case.undo.steps() {
         let harmless = matches!(
             step.action.kind(),
-            ActionKind::OpenDoor
+            ActionKind::Unlock
                 | ActionKind::StartService
                 | ActionKind::Prove
                 | ActionKind::Admit
@@ -30,13 +30,13 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         if !harmless || step.irreversible || step.grant.is_some() {
             faults.push(broken(FaultCode::LawUndoBeforeNoReturn, step, "it is not allowed in a rollback"));
         }
-        let owing = step.settles.as_ref().and_then(|key| owing.get(key));
-        if let Some(owing) = owing
-            && let Some(late) = irreversible.iter().find(|u| graph.before(u, owing))
+        let unreverted = step.settles.as_ref().and_then(|key| unreverted.get(key));
+        if let Some(unreverted) = unreverted
+            && let Some(late) = irreversible.iter().find(|u| graph.before(u, unreverted))
         {
             let text = format!(
                 "it undoes step {}, which comes after the point of no return ({})",
-                owing.id, late.id
+                unreverted.id, late.id
             );
             faults.push(broken(FaultCode::LawUndoBeforeNoReturn, step, text));
         }

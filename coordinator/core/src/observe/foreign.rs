@@ -42,7 +42,8 @@ pub struct ForeignLock {
     /// What it is, such as `table public.databasechangeloglock, row 1`.
     pub lock: String,
     /// Who holds it, as far as it tells; empty: it does not.
-    pub holder: String,
+    #[serde(rename = "holder")]
+    pub held_by: String,
     /// Since when, as the lock itself says; empty: it does not. Not every tool writes UTC.
     pub since: String,
     /// Whether the holder lives.
@@ -169,8 +170,8 @@ impl ForeignLock {
     /// What is held, by whom and since when, for people.
     pub fn told(&self) -> String {
         let mut text = format!("{}: {}", self.tool.word(), self.lock);
-        if !self.holder.is_empty() {
-            text += &format!(", held by {}", self.holder);
+        if !self.held_by.is_empty() {
+            text += &format!(", held by {}", self.held_by);
         }
         if !self.since.is_empty() {
             text += &format!(" since {}", self.since);

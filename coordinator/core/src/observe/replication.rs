@@ -49,7 +49,8 @@ impl Standby {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
     /// The token of the last lockout, restore or unlock.
-    pub door: Option<Token>,
+    #[serde(rename = "door")]
+    pub lockout: Option<Token>,
     /// Whether clients are locked out.
     pub locked: bool,
     /// The last migration attempt.

@@ -7,7 +7,7 @@
 //! A schema that is not finished is not adopted: nobody here knows how far its upgrade came.
 
 use super::{
-    action::{ActionKind, SchemaJudge},
+    action::{ActionKind, SchemaProbe},
     build::Build,
     observed::{PlanInput, SERVES, Servers},
     rolling,
@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adoption {
     /// What every database reads, and how it is asked again: its upgrade is finished, so there is no other.
-    pub finished: BTreeMap<DatabaseName, SchemaJudge>,
+    pub finished: BTreeMap<DatabaseName, SchemaProbe>,
 }
 
 /// Which members a stage is for.
@@ -82,8 +82,8 @@ pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption
     let mut faults = Vec::new();
     let mut finished = BTreeMap::new();
     for database in input.cluster.databases.keys() {
-        let judge = match Build::new(input, from, input.to, None).finished(database) {
-            Ok(judge) => judge,
+        let probe = match Build::new(input, from, input.to, None).finished(database) {
+            Ok(probe) => probe,
             Err(unfilled) => {
                 let text = format!("cannot build the schema query of {database}: {unfilled}");
                 faults
@@ -92,14 +92,14 @@ pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption
             }
         };
         let Some(seen) = input.observed.databases.get(database) else { continue };
-        if !judge.knows_after() {
+        if !probe.knows_after() {
             faults.push(unjudged(database));
-        } else if seen.schema.trim() != judge.after {
-            faults.push(touched(input, database, &seen.schema, &judge.after));
-        } else if let Some(left) = left_over(input, from, database, &judge.after) {
+        } else if seen.schema.trim() != probe.after {
+            faults.push(touched(input, database, &seen.schema, &probe.after));
+        } else if let Some(left) = left_over(input, from, database, &probe.after) {
             faults.push(left);
         } else {
-            finished.insert(database.clone(), judge);
+            finished.insert(database.clone(), probe);
         }
     }
     if faults.is_empty() {
@@ -167,9 +167,9 @@ fn left_over(input: &PlanInput<'_>, from: &Version, database: &DatabaseName, aft
 /// Refuses an ordinary plan for a database that is upgraded already: it would upgrade it twice.
 pub(super) fn check_unfinished(input: &PlanInput<'_>, from: &Version) -> Result<(), Report> {
     let reads = |database: &DatabaseName| {
-        let judge = Build::new(input, from, input.to, None).finished(database).ok()?;
+        let probe = Build::new(input, from, input.to, None).finished(database).ok()?;
         let seen = input.observed.databases.get(database)?;
-        (!judge.after.is_empty() && seen.schema.trim() == judge.after).then_some(judge.after)
+        (!probe.after.is_empty() && seen.schema.trim() == probe.after).then_some(probe.after)
     };
     let faults: Vec<Fault> = input
         .cluster
@@ -199,18 +199,18 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
     let profile = input.profile;
     let new = new_members(input);
     let some_old = new.len() < input.cluster.members.len();
-    let judged = !input.cluster.databases.is_empty();
+    let has_database = !input.cluster.databases.is_empty();
     // Who fits the schema is served meanwhile: a shut door would put them out. Where nobody is, it costs nothing.
-    let shuts = new.is_empty();
-    let judge = |name: &str| {
+    let locks_out = new.is_empty();
+    let check_stage = |name: &str| {
         (
             For::All,
-            Stage::new(name, Wait::All, vec![StepTemplate::new(ActionKind::JudgeSchema, On::Database)]),
+            Stage::new(name, Wait::All, vec![StepTemplate::new(ActionKind::CheckSchema, On::Database)]),
         )
     };
     let mut all = Vec::new();
-    if judged {
-        all.push(judge("judge"));
+    if has_database {
+        all.push(check_stage("judge"));
     }
     if !new.is_empty() {
         all.push((For::New, Stage::new("prove the new ones", Wait::All, proofs(input))));
@@ -220,7 +220,7 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
         return all;
     }
     let mut relied = false;
-    let mut reopened = !shuts;
+    let mut reopened = !locks_out;
     let mut stopped = false;
     for stage in &profile.stages {
         // Settings are left as whoever began left them. In front of a schema that is not its own, an old release need not
@@ -235,15 +235,15 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
         // From here on what is done rests on the finished schema.
         if !relied && (has(ActionKind::SwitchRelease) || has(ActionKind::StartService)) {
             relied = true;
-            if shuts {
-                let mut door = of(input, ActionKind::ProveNoWriters);
-                door.extend(of(input, ActionKind::ShutDoor));
-                all.push((For::All, Stage::new("shut the door", Wait::All, door)));
+            if locks_out {
+                let mut lockout_steps = of(input, ActionKind::ProveNoWriters);
+                lockout_steps.extend(of(input, ActionKind::LockOut));
+                all.push((For::All, Stage::new("shut the door", Wait::All, lockout_steps)));
             }
-            if judged {
-                all.push(judge("judge again"));
+            if has_database {
+                all.push(check_stage("judge again"));
             }
-            if !shuts {
+            if !locks_out {
                 let admit = of(input, ActionKind::Admit);
                 all.push((For::New, Stage::new("admit the new ones", Wait::All, admit)));
             }
@@ -253,7 +253,7 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
             reopened = true;
             // Nobody starts in front of a shut door, whatever the profile's stages wait for.
             wait = Wait::All;
-            all.push((For::All, Stage::new("reopen", Wait::All, of(input, ActionKind::OpenDoor))));
+            all.push((For::All, Stage::new("reopen", Wait::All, of(input, ActionKind::Unlock))));
         }
         all.push((For::Old, Stage { steps, wait, first_upgrader: false, together: false, ..stage.clone() }));
     }
@@ -264,9 +264,9 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
 /// The way back: a door that was shut is opened. The old release does not fit the schema and stays stopped; that is owed
 /// until a person answers for it.
 pub(super) fn undo(input: &PlanInput<'_>) -> Vec<Stage> {
-    let opens = |stage: &&Stage| stage.steps.iter().any(|s| s.kind == ActionKind::OpenDoor);
+    let opens = |stage: &&Stage| stage.steps.iter().any(|s| s.kind == ActionKind::Unlock);
     let only = |stage: &Stage| {
-        let steps = stage.steps.iter().filter(|s| s.kind == ActionKind::OpenDoor).cloned().collect();
+        let steps = stage.steps.iter().filter(|s| s.kind == ActionKind::Unlock).cloned().collect();
         Stage { steps, ..stage.clone() }
     };
     if !new_members(input).is_empty() {
@@ -315,7 +315,6 @@ fn one_way(step: &StepTemplate) -> StepTemplate {
 }
 
 fn of(input: &PlanInput<'_>, kind: ActionKind) -> Vec<StepTemplate> {
-    let undone =
-        |step: &StepTemplate| if kind == ActionKind::ShutDoor { step.clone() } else { one_way(step) };
+    let undone = |step: &StepTemplate| if kind == ActionKind::LockOut { step.clone() } else { one_way(step) };
     input.profile.steps_of(kind).map(undone).collect()
 }

@@ -9,12 +9,12 @@ use crate::path::lies_in;
 use crate::profile::{
     model::{Alternative, CommandTemplate, Condition, On, Stage, StepTemplate, Wait, With},
     proof::{ProbeTemplate, ProofTemplate},
-    resolve::Scope,
+    resolve::TemplateScope,
     template::Template,
 };
 
 /// The profile's stages, with the planner's own before the first that takes members out. `scope` knows the versions.
-pub(super) fn stages<'a>(input: &PlanInput<'a>, scope: Scope<'a>) -> Vec<Stage> {
+pub(super) fn stages<'a>(input: &PlanInput<'a>, scope: TemplateScope<'a>) -> Vec<Stage> {
     let mut stages = input.profile.stages.clone();
     let out = |step: &StepTemplate| matches!(step.kind, ActionKind::Drain | ActionKind::StopService);
     let Some(at) = stages.iter().position(|stage| stage.steps.iter().any(out)) else { return stages };
@@ -27,7 +27,7 @@ pub(super) fn stages<'a>(input: &PlanInput<'a>, scope: Scope<'a>) -> Vec<Stage> 
 }
 
 /// The stage that copies ahead; none where no files are to be.
-fn copy<'a>(input: &PlanInput<'a>, scope: Scope<'a>, name: &str) -> Option<Stage> {
+fn copy<'a>(input: &PlanInput<'a>, scope: TemplateScope<'a>, name: &str) -> Option<Stage> {
     // The unfinished copy lies beside its place. Within a release it would make that another one than was approved.
     let in_release = |to: &Template| {
         let places = input.cluster.databases.keys().filter_map(|name| scope.of_database(name).text(to).ok());
@@ -60,7 +60,7 @@ const AHEAD_MAX: &str = "168h";
 
 /// The stage that asks; none where no setting has a `ready`.
 pub(super) fn stage(input: &PlanInput<'_>) -> Option<Stage> {
-    let scope = Scope::new(input.profile, input.cluster);
+    let scope = TemplateScope::new(input.profile, input.cluster);
     let settings = input.profile.shared_changes(scope);
     let steps: Vec<_> = settings.filter_map(|setting| setting.said_ready(&scope)).map(ask).collect();
     let about = "shared settings can be changed".to_owned();

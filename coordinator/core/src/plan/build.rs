@@ -2,8 +2,8 @@
 
 use super::{
     action::{
-        Action, ActionKind, CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, JudgeSchema, Probe,
-        Prove, RunCommand, SchemaJudge, ServiceAction, ServiceSpec, Setting, StageRelease, SwitchRelease,
+        Action, ActionKind, CheckSchema, CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, Probe,
+        Prove, RunCommand, SchemaProbe, ServiceAction, ServiceSpec, Setting, StageRelease, SwitchRelease,
         Until, UpgradeDatabase, WindowsService,
     },
     expand::Problem,
@@ -19,7 +19,7 @@ use crate::{
         Profile, command_spec,
         model::{Alternative, CredentialTemplate, ServiceTemplate, StepTemplate, With},
         proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
-        resolve::{Scope, Unfilled, Versions},
+        resolve::{TemplateScope, Unfilled, Versions},
     },
     spec::{ClusterSpec, CommandKind},
     step::release::Release,
@@ -47,8 +47,8 @@ impl<'a> Build<'a> {
     }
 
     /// What templates are filled in with.
-    pub(super) fn scope(&self) -> Scope<'a> {
-        Scope::new(self.input.profile, self.input.cluster).with_versions(self.versions)
+    pub(super) fn scope(&self) -> TemplateScope<'a> {
+        TemplateScope::new(self.input.profile, self.input.cluster).with_versions(self.versions)
     }
 
     /// A member's own action.
@@ -122,14 +122,14 @@ impl<'a> Build<'a> {
             | ActionKind::ProveNoWriters
             | ActionKind::Backup
             | ActionKind::ProveBackup
-            | ActionKind::ShutDoor
-            | ActionKind::MintCredential
-            | ActionKind::AdmitHolder
+            | ActionKind::LockOut
+            | ActionKind::CreateLogin
+            | ActionKind::AdmitMigration
             | ActionKind::UpgradeDatabase
             | ActionKind::CloseGrant
-            | ActionKind::OpenDoor
+            | ActionKind::Unlock
             | ActionKind::RestoreDatabase
-            | ActionKind::JudgeSchema
+            | ActionKind::CheckSchema
             | ActionKind::CopyFiles
             | ActionKind::CleanUp
             | ActionKind::MaintenanceOn
@@ -138,12 +138,12 @@ impl<'a> Build<'a> {
     }
 
     /// The change to the version that the steps are about, unless releases are directories.
-    pub(super) fn release(&self, scope: &Scope<'a>) -> Result<Option<Box<Release>>, Unfilled> {
+    pub(super) fn release(&self, scope: &TemplateScope<'a>) -> Result<Option<Box<Release>>, Unfilled> {
         let Versions { from, to, version } = self.versions;
         scope.release(version, if version == to { from } else { to })
     }
 
-    fn run(&self, scope: &Scope<'a>, step: &StepTemplate) -> Result<Action, Problem> {
+    fn run(&self, scope: &TemplateScope<'a>, step: &StepTemplate) -> Result<Action, Problem> {
         if let With::Planned(run) = &step.with {
             return Ok(Action::Run(run.clone()));
         }
@@ -157,7 +157,7 @@ impl<'a> Build<'a> {
         }))
     }
 
-    fn setting(&self, scope: &Scope<'a>, step: &StepTemplate) -> Result<Action, Problem> {
+    fn setting(&self, scope: &TemplateScope<'a>, step: &StepTemplate) -> Result<Action, Problem> {
         let With::Setting(name) = &step.with else { return Err(misplaced(step.kind)) };
         let found = self.input.profile.settings.iter().find(|setting| setting.name == *name);
         let Some(template) = found else { return Err(misplaced(step.kind)) };
@@ -179,7 +179,11 @@ impl<'a> Build<'a> {
         }
     }
 
-    fn until(&self, scope: &Scope<'a>, until: Option<&UntilTemplate>) -> Result<Option<Until>, Problem> {
+    fn until(
+        &self,
+        scope: &TemplateScope<'a>,
+        until: Option<&UntilTemplate>,
+    ) -> Result<Option<Until>, Problem> {
         let applies = |until: &&UntilTemplate| until.probes.iter().any(|probe| scope.holds(&probe.when));
         let Some(until) = until.filter(applies) else { return Ok(None) };
         Ok(Some(Until {
@@ -194,7 +198,7 @@ impl<'a> Build<'a> {
 
     fn service(
         profile: &Profile,
-        scope: &Scope<'_>,
+        scope: &TemplateScope<'_>,
         member: &MemberName,
         version: &Version,
     ) -> Result<ServiceAction, Problem> {
@@ -283,13 +287,13 @@ impl<'a> Build<'a> {
             ActionKind::ProveNoWriters => Ok(Action::ProveNoWriters(action)),
             ActionKind::Backup => Ok(Action::Backup(action)),
             ActionKind::ProveBackup => Ok(Action::ProveBackup(action)),
-            ActionKind::ShutDoor => Ok(Action::ShutDoor(action)),
-            ActionKind::MintCredential => Ok(Action::MintCredential(action)),
-            ActionKind::AdmitHolder => Ok(Action::AdmitHolder(action)),
+            ActionKind::LockOut => Ok(Action::LockOut(action)),
+            ActionKind::CreateLogin => Ok(Action::CreateLogin(action)),
+            ActionKind::AdmitMigration => Ok(Action::AdmitMigration(action)),
             ActionKind::CloseGrant => Ok(Action::CloseGrant(action)),
-            ActionKind::OpenDoor => Ok(Action::OpenDoor(action)),
+            ActionKind::Unlock => Ok(Action::Unlock(action)),
             ActionKind::RestoreDatabase => Ok(Action::RestoreDatabase(action)),
-            ActionKind::JudgeSchema => Ok(Action::JudgeSchema(JudgeSchema {
+            ActionKind::CheckSchema => Ok(Action::CheckSchema(CheckSchema {
                 database: database.clone(),
                 schema: self.finished(database)?,
             })),
@@ -313,7 +317,7 @@ impl<'a> Build<'a> {
     }
 
     /// What a finished schema reads; empty if neither the profile nor, in an adoption, an earlier rollout says it.
-    pub(super) fn finished(&self, database: &DatabaseName) -> Result<SchemaJudge, Unfilled> {
+    pub(super) fn finished(&self, database: &DatabaseName) -> Result<SchemaProbe, Unfilled> {
         let scope = self.scope().of_database(database);
         let (query, mut after) = match &self.input.profile.schema {
             Some(schema) => (scope.text(&schema.query)?, scope.text(&schema.after)?.trim().to_owned()),
@@ -322,7 +326,7 @@ impl<'a> Build<'a> {
         if after.is_empty() {
             after = super::adopt::proven_schema(self.input, database).unwrap_or_default();
         }
-        Ok(SchemaJudge { query, before: String::new(), after, may_stay: false })
+        Ok(SchemaProbe { query, before: String::new(), after, may_stay: false })
     }
 
     /// Whether the migration may leave the schema version as it is.
@@ -403,7 +407,7 @@ impl<'a> Build<'a> {
             database: database.clone(),
             command,
             credential,
-            schema: SchemaJudge { query, before, after, may_stay },
+            schema: SchemaProbe { query, before, after, may_stay },
             resumes: scope.flag(resumes)?,
             until: until
                 .map(|until| Until { stays: until.stays && stay::obstacle(self.input).is_none(), ..until }),
@@ -412,7 +416,7 @@ impl<'a> Build<'a> {
         })
     }
 
-    fn credential(&self, scope: &Scope<'_>) -> Result<CredentialDelivery, Unfilled> {
+    fn credential(&self, scope: &TemplateScope<'_>) -> Result<CredentialDelivery, Unfilled> {
         Ok(match scope.choose(&self.input.profile.credential) {
             None => CredentialDelivery::None,
             Some(CredentialTemplate::Environment(table)) => {
@@ -456,7 +460,7 @@ impl<'a> Build<'a> {
 
     fn probes(
         &self,
-        scope: &Scope<'a>,
+        scope: &TemplateScope<'a>,
         all: &[Alternative<ProbeTemplate>],
         kind: CommandKind,
     ) -> Result<Vec<Probe>, Problem> {
@@ -480,7 +484,7 @@ pub fn service_of(
     version: &Version,
 ) -> Result<ServiceAction, String> {
     let versions = Versions { from: version, to: version, version };
-    let scope = Scope::new(profile, cluster).with_versions(versions).of_member(member);
+    let scope = TemplateScope::new(profile, cluster).with_versions(versions).of_member(member);
     Build::service(profile, &scope, member, version).map_err(|problem| match problem {
         Problem::Unfilled(unfilled) => unfilled.to_string(),
         Problem::Fault(fault) => fault.message,

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     command_line::changes_account,
     ids::{MemberName, StepId},
-    spec::{BalancerKind, WayBack},
+    spec::{BackupMethod, BalancerKind},
     step::{account::AccountQuery, release::ReleaseKind},
 };
 use serde::Serialize;
@@ -122,7 +122,7 @@ pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
                 &database.access.pooler_reset,
             );
         }
-        if let WayBack::Program(command) = &database.way_back {
+        if let BackupMethod::Program(command) = &database.backup_method {
             add(executors(plan, &SharedTarget::Database(name.clone())), format!("backup of {name}"), command);
         }
         if let Some(command) = database.admin.as_ref().and_then(|admin| admin.password.0.strip_prefix("cmd:"))
@@ -147,8 +147,8 @@ fn executors(plan: &Plan, target: &SharedTarget) -> Vec<MemberName> {
 pub(crate) fn hosts(plan: &Plan, step: &Step) -> Vec<MemberName> {
     match &step.who {
         Who::Member(member) => vec![member.clone()],
-        Who::Holder(database) => plan.policy.upgraders.get(database).cloned().unwrap_or_default(),
-        Who::Executor | Who::ExecutorNotHolder => {
+        Who::MigratingNode(database) => plan.policy.upgraders.get(database).cloned().unwrap_or_default(),
+        Who::Executor | Who::ExecutorNotMigrating => {
             step.target.shared().map(|target| executors(plan, &target)).unwrap_or_default()
         }
     }
@@ -185,13 +185,13 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
         | Action::ProveNoWriters(_)
         | Action::Backup(_)
         | Action::ProveBackup(_)
-        | Action::ShutDoor(_)
-        | Action::MintCredential(_)
-        | Action::AdmitHolder(_)
+        | Action::LockOut(_)
+        | Action::CreateLogin(_)
+        | Action::AdmitMigration(_)
         | Action::CloseGrant(_)
-        | Action::OpenDoor(_)
+        | Action::Unlock(_)
         | Action::RestoreDatabase(_)
-        | Action::JudgeSchema(_)
+        | Action::CheckSchema(_)
         | Action::MaintenanceOn(_)
         | Action::MaintenanceOff(_)
         | Action::CopyFiles(_)

@@ -14,7 +14,7 @@ use std::{
 
 /// One difference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Difference {
+pub struct PlanDifference {
     /// Of what.
     pub what: String,
     /// In the first plan, or in the plan; empty if it is not there.
@@ -23,7 +23,7 @@ pub struct Difference {
     pub now: String,
 }
 
-impl fmt::Display for Difference {
+impl fmt::Display for PlanDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.was.as_str(), self.now.as_str()) {
             ("", now) => write!(f, "+ {}: {now}", self.what),
@@ -33,13 +33,17 @@ impl fmt::Display for Difference {
     }
 }
 
-fn different(what: impl Into<String>, was: impl Into<String>, now: impl Into<String>) -> Option<Difference> {
+fn different(
+    what: impl Into<String>,
+    was: impl Into<String>,
+    now: impl Into<String>,
+) -> Option<PlanDifference> {
     let (was, now) = (was.into(), now.into());
-    (was != now).then(|| Difference { what: what.into(), was, now })
+    (was != now).then(|| PlanDifference { what: what.into(), was, now })
 }
 
 /// What differs between two plans, steps by what they do and to what, whatever their numbers are.
-pub fn diff(first: &Plan, second: &Plan) -> Vec<Difference> {
+pub fn diff(first: &Plan, second: &Plan) -> Vec<PlanDifference> {
     let mut all = Vec::new();
     let hops = |plan: &Plan| super::planner::hops_text(&plan.hops);
     all.extend(different("from", first.from.as_str(), second.from.as_str()));
@@ -56,7 +60,7 @@ pub fn diff(first: &Plan, second: &Plan) -> Vec<Difference> {
 }
 
 /// Compares two values leaf by leaf.
-fn values<T: Serialize>(name: &str, first: &T, second: &T) -> Vec<Difference> {
+fn values<T: Serialize>(name: &str, first: &T, second: &T) -> Vec<PlanDifference> {
     let leaves = |value: &T| {
         let mut leaves = BTreeMap::new();
         collect(&tree(value), name.to_owned(), &mut leaves);
@@ -97,7 +101,7 @@ fn collect(value: &Value, path: String, leaves: &mut BTreeMap<String, String>) {
     }
 }
 
-fn steps(name: &str, first: &[Step], second: &[Step]) -> Vec<Difference> {
+fn steps(name: &str, first: &[Step], second: &[Step]) -> Vec<PlanDifference> {
     let (first, second) = (named(first), named(second));
     let mut keys: Vec<&String> = first.keys().chain(second.keys()).collect();
     keys.sort();
@@ -134,7 +138,7 @@ fn named(steps: &[Step]) -> BTreeMap<String, (u32, Value)> {
 
 /// What the approval rests on and is different now: identities, versions, staged contents, schemas. Never health,
 /// and nothing that was not seen: what nobody could look at is not known to differ.
-pub fn bound_differences(bound: &BoundFacts, observed: &Observed) -> Vec<Difference> {
+pub fn bound_differences(bound: &BoundFacts, observed: &Observed) -> Vec<PlanDifference> {
     let mut all = Vec::new();
     for (name, was) in &bound.members {
         let Some(seen) = observed.members.get(name) else { continue };

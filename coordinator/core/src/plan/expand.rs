@@ -5,9 +5,9 @@ mod balancer;
 mod drain_ahead;
 mod first;
 mod migration;
-mod owed;
 mod sequence;
 mod stay;
+mod temporary_changes;
 
 use super::{
     action::{Action, ActionKind},
@@ -18,7 +18,7 @@ use super::{
     observed::{PlanInput, Servers},
     order::{Lane, Order},
     restore, rolling,
-    step::{Deadline, Direction, OwedKey, Phase, Serial, Step, Target, Who},
+    step::{ChangeKey, Deadline, Direction, Phase, Serial, Step, Target, Who},
     switched,
 };
 use crate::{
@@ -80,14 +80,14 @@ struct Made {
     target: Target,
     who: Who,
     grant: Option<DatabaseName>,
-    owes: Option<OwedKey>,
-    settles: Option<OwedKey>,
+    makes_change: Option<ChangeKey>,
+    settles: Option<ChangeKey>,
     limits: (Deadline, Millis),
 }
 
 impl Made {
     fn new(action: Action, target: Target, who: Who, limits: (Deadline, Millis)) -> Self {
-        Self { action, target, who, grant: None, owes: None, settles: None, limits }
+        Self { action, target, who, grant: None, makes_change: None, settles: None, limits }
     }
 }
 
@@ -155,7 +155,7 @@ impl<'a> Expansion<'a> {
         let restore = Some(restore::stages(self.input.profile)).filter(|stages| !stages.is_empty());
         for stage in restore.into_iter().flat_map(|stages| around(stages, Direction::Restore)) {
             if stage.steps.iter().any(|step| step.kind == ActionKind::RestoreDatabase) {
-                self.shut_first_start_out(Direction::Restore);
+                self.lock_out_first_start(Direction::Restore);
             }
             self.stage(&stage, Direction::Restore);
         }
@@ -207,7 +207,9 @@ impl<'a> Expansion<'a> {
     /// Adds a stage for all its members or databases.
     fn stage(&mut self, stage: &Stage, way: Direction) {
         let scope = self.build(way).scope();
-        let taken = |s: &&StepTemplate| scope.holds(&s.when) && owed::belongs(s, way, self.input.profile);
+        let taken = |s: &&StepTemplate| {
+            scope.holds(&s.when) && temporary_changes::belongs(s, way, self.input.profile)
+        };
         let steps: Vec<&StepTemplate> = stage.steps.iter().filter(taken).collect();
         let first = self.databases.first().copied().cloned();
         if stage.first_upgrader
@@ -295,7 +297,7 @@ impl<'a> Expansion<'a> {
         let Some(action) = self.taken(frame, action) else { return };
         let limits = self.limits(frame.template, kind);
         let mut made = Made::new(action, Target::Member(member.clone()), Who::Member(member.clone()), limits);
-        (made.owes, made.settles) = owed::keys(&made.action, &made.target);
+        (made.makes_change, made.settles) = temporary_changes::keys(&made.action, &made.target);
         let service = made.settles.clone();
         let id = self.push(frame, made, serial.clone(), Some(member));
         self.order.advance(vec![id]);
@@ -331,7 +333,7 @@ impl<'a> Expansion<'a> {
         }
         let Some(action) = self.taken(frame, build.shared_action(frame.template, database)) else { return };
         let mut made = Made::new(action, target, Who::Executor, limits);
-        (made.owes, made.settles) = owed::keys(&made.action, &made.target);
+        (made.makes_change, made.settles) = temporary_changes::keys(&made.action, &made.target);
         let id = self.push(frame, made, None, None);
         self.order.advance(vec![id]);
     }
@@ -348,7 +350,7 @@ impl<'a> Expansion<'a> {
         let own = kind == frame.template.kind;
         let late = member.is_some_and(|m| self.others.contains(m));
         let phase = frame.stage.phase.unwrap_or(if late { Phase::After } else { self.phase });
-        let while_owed = self.while_owed(frame, &made.target, member);
+        let while_changed = self.while_changed(frame, &made.target, member);
         let step = Step {
             id,
             stage: frame.stage.name.clone(),
@@ -361,10 +363,10 @@ impl<'a> Expansion<'a> {
             after_all: before.all,
             after_any: Vec::new(),
             serial,
-            while_owed,
+            while_changed,
             ends_stay: false,
             grant: made.grant,
-            owes: made.owes,
+            makes_change: made.makes_change,
             settles: made.settles,
             deadline: made.limits.0,
             estimate: made.limits.1,

@@ -9,7 +9,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{Stage, Wait},
-        resolve::Scope,
+        resolve::TemplateScope,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub const LOCKOUT_FOLLOWS: &str = "lockout.follows";
 pub(crate) fn follows(plan: &Plan, step: &Step) -> bool {
     let mut later = plan.steps.iter().filter(|other| other.id > step.id && other.target == step.target);
     step.action.kind() == ActionKind::ProveNoWriters
-        && later.next().is_some_and(|next| next.action.kind() == ActionKind::ShutDoor)
+        && later.next().is_some_and(|next| next.action.kind() == ActionKind::LockOut)
 }
 
 /// When a plan leaves the database open to the old release.
@@ -42,8 +42,8 @@ impl LockoutGaps {
         };
         let before = |one: Option<_>, other| one.zip(other).is_some_and(|(one, other)| one < other);
         Self {
-            during_backup: before(ids(ActionKind::Backup).min(), ids(ActionKind::ShutDoor).min()),
-            before_switch: before(ids(ActionKind::OpenDoor).min(), ids(ActionKind::SwitchRelease).max()),
+            during_backup: before(ids(ActionKind::Backup).min(), ids(ActionKind::LockOut).min()),
+            before_switch: before(ids(ActionKind::Unlock).min(), ids(ActionKind::SwitchRelease).max()),
         }
     }
 
@@ -64,7 +64,7 @@ impl LockoutGaps {
 }
 
 /// The stages with the lockout as long as it can be. An amended plan has the steps of the first one, so its gaps are `kept`.
-pub(super) fn widened(mut stages: Vec<Stage>, scope: Scope<'_>, kept: LockoutGaps) -> Vec<Stage> {
+pub(super) fn widened(mut stages: Vec<Stage>, scope: TemplateScope<'_>, kept: LockoutGaps) -> Vec<Stage> {
     if let Some((backup, lock)) = late_lock(&places(&stages, scope)).filter(|_| !kept.during_backup) {
         let step = stages[lock.stage].steps.remove(lock.step);
         stages[backup.stage].steps.insert(backup.step, step);
@@ -90,7 +90,7 @@ struct Place {
     kind: ActionKind,
 }
 
-fn places(stages: &[Stage], scope: Scope<'_>) -> Vec<Place> {
+fn places(stages: &[Stage], scope: TemplateScope<'_>) -> Vec<Place> {
     let all = stages.iter().enumerate().flat_map(|(stage, Stage { steps, .. })| {
         let applying = steps.iter().enumerate().filter(move |(_, template)| scope.holds(&template.when));
         applying.map(move |(step, template)| Place { stage, step, kind: template.kind })
@@ -100,16 +100,16 @@ fn places(stages: &[Stage], scope: Scope<'_>) -> Vec<Place> {
 
 /// The backup, and a lockout behind it that can go before it.
 fn late_lock(places: &[Place]) -> Option<(Place, Place)> {
-    use ActionKind::{Backup, CopyFiles, ProveBackup, ProveNoWriters, ShutDoor};
+    use ActionKind::{Backup, CopyFiles, LockOut, ProveBackup, ProveNoWriters};
     let mut rest = places.iter().copied();
     let backup = rest.find(|place| place.kind == Backup)?;
     let next = rest.find(|place| !matches!(place.kind, Backup | ProveBackup | ProveNoWriters | CopyFiles))?;
-    (next.kind == ShutDoor).then_some((backup, next))
+    (next.kind == LockOut).then_some((backup, next))
 }
 
 /// The unlocking, and the last of the switches that follow it directly.
 fn early_unlock(places: &[Place]) -> Option<(Place, Place)> {
     let mut rest = places.iter().copied();
-    let unlock = rest.find(|place| place.kind == ActionKind::OpenDoor)?;
+    let unlock = rest.find(|place| place.kind == ActionKind::Unlock)?;
     Some((unlock, rest.take_while(|place| place.kind == ActionKind::SwitchRelease).last()?))
 }

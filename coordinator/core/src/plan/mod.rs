@@ -38,8 +38,8 @@ pub mod trial;
 pub use crate::{
     profile::ladder::Hop,
     step::{
-        self, Action, ActionKind, Deadline, Direction, OwedKey, Phase, Serial, SharedTarget, Step, StepValue,
-        Target, Who, action, limits,
+        self, Action, ActionKind, ChangeKey, Deadline, Direction, Phase, Serial, SharedTarget, Step,
+        StepValue, Target, Who, action, limits,
     },
 };
 pub use adopt::Adoption;
@@ -47,7 +47,7 @@ pub use build::service_of;
 pub(crate) use commands::hosts;
 pub(crate) use commands::undeclared;
 pub use commands::{PlannedCommand, commands};
-pub use diff::{Difference, bound_differences, check_fresh, diff};
+pub use diff::{PlanDifference, bound_differences, check_fresh, diff};
 pub use file::read_plan;
 pub(crate) use fill::{eligible, sketch, unfilled};
 pub use hash::{hash, render};

@@ -47,7 +47,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
         Some(fault) if fault.severity == Severity::Error => return Err(Report::one(fault)),
         warning => may.warnings.extend(warning),
     }
-    can_be_judged(input, &steps)?;
+    schema_is_checkable(input, &steps)?;
     has_version(input, &steps)?;
     super::migration::check(input, &steps)?;
     let mut plan = Plan {
@@ -178,7 +178,7 @@ fn has_version(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
 }
 
 /// Where the loss of an upgrader is answered by a restore, it must be possible to read that it brought the database back.
-fn can_be_judged(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
+fn schema_is_checkable(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
     if input.cluster.policy.on_upgrader_loss != OnUpgraderLoss::RestoreAndRegrant {
         return Ok(());
     }

@@ -9,7 +9,7 @@ use crate::{
     profile::{
         Profile, command_spec,
         proof::ProbeTemplate,
-        resolve::{Scope, Unfilled, Versions},
+        resolve::{TemplateScope, Unfilled, Versions},
     },
     spec::{ClusterSpec, CommandKind},
     version::Version,
@@ -17,7 +17,7 @@ use crate::{
 
 pub(super) fn probe_of(
     cluster: &ClusterSpec,
-    scope: &Scope<'_>,
+    scope: &TemplateScope<'_>,
     probe: &ProbeTemplate,
     kind: CommandKind,
 ) -> Result<Vec<Probe>, Unfilled> {
@@ -61,7 +61,7 @@ pub(super) fn probe_of(
 }
 
 /// The health check of a worker, which answers no requests.
-pub(super) fn units_active(scope: &Scope<'_>) -> Result<Vec<Probe>, Unfilled> {
+pub(super) fn units_active(scope: &TemplateScope<'_>) -> Result<Vec<Probe>, Unfilled> {
     if scope.services_of_role()?.is_some() {
         let project = scope.project()?;
         let runs = |service: &String| Probe::Command {
@@ -92,7 +92,7 @@ pub fn ready_of(
     version: &Version,
 ) -> Result<Vec<Probe>, String> {
     let versions = Versions { from: version, to: version, version };
-    let scope = Scope::new(profile, cluster).with_versions(versions).of_member(member);
+    let scope = TemplateScope::new(profile, cluster).with_versions(versions).of_member(member);
     if scope.is_worker() {
         return units_active(&scope).map_err(|unfilled| unfilled.to_string());
     }

@@ -10,11 +10,11 @@ mod table;
 mod text;
 mod words;
 
-use super::{Action, OwedKey, Plan, Step, Strategy, limits::REGRANTS_MAX};
+use super::{Action, ChangeKey, Plan, Step, Strategy, limits::REGRANTS_MAX};
 use crate::{
     fault::{Fault, FaultCode},
     ids::{ClusterName, DatabaseName, MemberName, PlanHash, ProfileName, StepId},
-    spec::{DatabaseSpec, Door, OnUpgraderLoss},
+    spec::{DatabaseSpec, LockoutMethod, OnUpgraderLoss},
     time::{LogTime, Millis},
     version::Version,
 };
@@ -62,11 +62,11 @@ pub struct PlanReport {
     /// Members that were observed.
     pub members: usize,
     /// The way forward, some steps a line.
-    pub lines: Vec<Line>,
+    pub lines: Vec<ReportLine>,
     /// The way back before the point of no return.
-    pub undo: Vec<Line>,
+    pub undo: Vec<ReportLine>,
     /// The way back after it.
-    pub restore: Vec<Line>,
+    pub restore: Vec<ReportLine>,
     /// How long.
     pub forecast: Forecast,
     /// What that means for users of balancers that hold requests.
@@ -85,7 +85,8 @@ pub struct PlanReport {
     /// `rolling`: how many stay in each balancer.
     pub floor: Vec<String>,
     /// How each database is shut.
-    pub door: Vec<String>,
+    #[serde(rename = "door")]
+    pub lockout: Vec<String>,
     /// What is lost with whom.
     pub loss: Vec<String>,
     /// When its steps may begin.
@@ -111,7 +112,8 @@ pub struct PlanReport {
     /// When it stops by itself.
     pub stop: String,
     /// What will be changed and given back.
-    pub owed: Vec<OwedKey>,
+    #[serde(rename = "owed")]
+    pub temporary_changes: Vec<ChangeKey>,
     /// What is removed after it, by the retention policy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retention: Vec<String>,
@@ -123,7 +125,7 @@ pub struct PlanReport {
 
 /// Some steps as one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Line {
+pub struct ReportLine {
     /// What lies between this line and the one before.
     pub before: Option<Ruler>,
     /// Its steps.
@@ -201,9 +203,9 @@ impl PlanReport {
             sets: words::sets(plan),
             serial: words::serial(plan),
             floor: floor(plan),
-            door: match plan.strategy {
+            lockout: match plan.strategy {
                 Strategy::Offline => {
-                    plan.targets.databases.iter().map(|(name, spec)| door(plan, name, spec)).collect()
+                    plan.targets.databases.iter().map(|(name, spec)| lockout_text(plan, name, spec)).collect()
                 }
                 Strategy::Rolling => Vec::new(),
             },
@@ -220,7 +222,11 @@ impl PlanReport {
                     format!("at failure number {}; a failed migration step halts at once", u64::from(n) + 1)
                 }
             },
-            owed: forecast::split(plan).0.iter().filter_map(|s| s.owes.clone()).collect(),
+            temporary_changes: forecast::split(plan)
+                .0
+                .iter()
+                .filter_map(|s| s.makes_change.clone())
+                .collect(),
             retention: words::retention(plan),
             needs: needs(plan),
             warnings,
@@ -296,19 +302,20 @@ fn unproven(plan: &Plan) -> impl Iterator<Item = Fault> {
     })
 }
 
-fn door(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
-    let shut = |step: &&Step| matches!(&step.action, Action::ShutDoor(shut) if shut.database == *name);
+fn lockout_text(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
+    let lockout =
+        |step: &&Step| matches!(&step.action, Action::LockOut(lockout) if lockout.database == *name);
     if plan.adopt.is_some() {
-        return match plan.steps.iter().find(shut) {
+        return match plan.steps.iter().find(lockout) {
             Some(_) => {
                 format!("{name}: locked until every member is switched; unknown clients block the upgrade")
             }
             None => format!("{name}: stays open for upgraded members; all others are stopped first"),
         };
     }
-    match spec.door {
-        Door::Login => {
-            let ledger = if spec.engine.capabilities().transactional_fencing {
+    match spec.lockout {
+        LockoutMethod::Login => {
+            let fencing_table = if spec.engine.capabilities().transactional_fencing {
                 ""
             } else {
                 "; fencing table: advisory"
@@ -316,10 +323,10 @@ fn door(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
             let sessions = spec.access.upgrade_connections;
             let sessions = sessions.map_or(String::new(), |most| format!(", at most {most} sessions"));
             format!(
-                "{name}: the migration gets a temporary login{sessions}; unknown clients block the upgrade{ledger}"
+                "{name}: the migration gets a temporary login{sessions}; unknown clients block the upgrade{fencing_table}"
             )
         }
-        Door::PathPerEpoch => {
+        LockoutMethod::PathPerEpoch => {
             format!(
                 "{name}: each migration attempt gets its own file; late writes of an earlier one go to the old file"
             )
@@ -336,7 +343,7 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
     }
     if plan.strategy.migrates() && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
-        let copied = plan.targets.databases.iter().filter(|(_, spec)| spec.way_back.is_on_server());
+        let copied = plan.targets.databases.iter().filter(|(_, spec)| spec.backup_method.is_on_server());
         all.extend(copied.map(|(name, _)| {
             format!(
                 "the server of {name} loses its disk before its copy is dumped: the backup is lost too, and no rollback is possible"

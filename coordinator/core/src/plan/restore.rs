@@ -35,7 +35,7 @@ pub(super) fn stages(profile: &Profile) -> Vec<Stage> {
     let mut stop: Vec<_> = own.into_iter().filter(for_a_time).collect();
     stop.extend(of(ActionKind::StopService));
     let mut database = of(ActionKind::ProveNoWriters);
-    database.extend(of(ActionKind::ShutDoor));
+    database.extend(of(ActionKind::LockOut));
     database.push(StepTemplate::new(ActionKind::RestoreDatabase, On::Database));
     let out = [
         Stage::new("take everybody out", Wait::All, of(ActionKind::Drain)),
@@ -55,7 +55,7 @@ impl Plan {
     /// after them, they can be taken between two grants.
     pub fn set_back(&self, database: &DatabaseName) -> impl Iterator<Item = &Step> {
         let belongs = |kind: ActionKind| {
-            matches!(kind, ActionKind::ProveNoWriters | ActionKind::ShutDoor | ActionKind::RestoreDatabase)
+            matches!(kind, ActionKind::ProveNoWriters | ActionKind::LockOut | ActionKind::RestoreDatabase)
         };
         let target = Target::Database(database.clone());
         self.restore.iter().filter(move |step| step.target == target && belongs(step.action.kind()))

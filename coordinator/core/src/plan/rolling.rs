@@ -10,7 +10,7 @@ use crate::{
     plan::step::Phase,
     profile::{
         model::{On, Stage, StepTemplate, Wait},
-        resolve::Scope,
+        resolve::TemplateScope,
         template::Template,
     },
     version::Version,
@@ -108,7 +108,7 @@ pub(super) fn same_schema(input: &PlanInput<'_>, from: &Version) -> Result<(), R
 
 /// Files are copied only while all members are stopped, and the new release would look for the copy.
 pub(super) fn copies_nothing(input: &PlanInput<'_>) -> Result<(), Report> {
-    let scope = Scope::new(input.profile, input.cluster);
+    let scope = TemplateScope::new(input.profile, input.cluster);
     if !input.profile.steps_of(ActionKind::CopyFiles).any(|step| scope.holds(&step.when)) {
         return Ok(());
     }
@@ -135,7 +135,7 @@ pub(super) fn groups(listed: &[Template], input: &PlanInput<'_>) -> Result<Vec<V
                 .help("see schema.same or the profile's upgrade_paths.same_schema"),
         )
     };
-    let texts = Scope::new(input.profile, input.cluster).list(listed);
+    let texts = TemplateScope::new(input.profile, input.cluster).list(listed);
     let texts = texts.map_err(|error| unreadable(error.to_string()))?;
     let versions = |text: &String| text.split_whitespace().map(Version::new).collect::<Result<Vec<_>, _>>();
     texts.iter().map(|text| versions(text).map_err(|error| unreadable(error.to_string()))).collect()

@@ -5,7 +5,7 @@ use crate::{
     fault::{Fault, FaultCode, Report},
     ids::MemberName,
     path::lies_in,
-    profile::resolve::Scope,
+    profile::resolve::TemplateScope,
     version::Version,
 };
 use std::{cmp::Ordering, collections::BTreeMap};
@@ -110,7 +110,7 @@ fn is_no_link(input: &PlanInput<'_>) -> Result<(), Report> {
         return Ok(());
     }
     let link = cluster.members.keys().find_map(|member| {
-        let link = Scope::new(profile, cluster).of_member(member).release_link().ok()?;
+        let link = TemplateScope::new(profile, cluster).of_member(member).release_link().ok()?;
         let directory = profile.release_directory(cluster, member, to).ok()?;
         (lies_in(&link, &directory) && lies_in(&directory, &link)).then_some(link)
     });

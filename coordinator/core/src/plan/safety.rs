@@ -91,7 +91,7 @@ fn kinds(stages: &[Stage], undo: &[Stage], on: impl Fn(ActionKind, On) -> bool) 
         })
         .collect();
     if kinds.remove(&ActionKind::UpgradeDatabase) {
-        kinds.extend([ActionKind::UpgradeDatabase, ActionKind::MintCredential]);
+        kinds.extend([ActionKind::UpgradeDatabase, ActionKind::CreateLogin]);
     }
     kinds
 }
@@ -135,11 +135,11 @@ fn executors(
     let balancer = kinds(forward, back, |kind, _| is_balancer(kind));
     let mut database = kinds(forward, back, |_, on| on == On::Database);
     if input.adopt {
-        let needed = [ActionKind::ProveNoWriters, ActionKind::ShutDoor, ActionKind::OpenDoor];
+        let needed = [ActionKind::ProveNoWriters, ActionKind::LockOut, ActionKind::Unlock];
         database.retain(|kind| needed.contains(kind));
-        database.insert(ActionKind::JudgeSchema);
+        database.insert(ActionKind::CheckSchema);
     } else if forward.iter().flat_map(|s| &s.steps).any(|s| s.kind == ActionKind::UpgradeDatabase) {
-        database.extend([ActionKind::AdmitHolder, ActionKind::CloseGrant, ActionKind::RestoreDatabase]);
+        database.extend([ActionKind::AdmitMigration, ActionKind::CloseGrant, ActionKind::RestoreDatabase]);
         database.extend(ahead::stage(input).map(|_| ActionKind::Run));
         if input.cluster.databases.values().any(|spec| !spec.access.switched.is_empty()) {
             database.extend([ActionKind::ChangeSetting, ActionKind::RestoreSetting]);
@@ -215,18 +215,18 @@ fn upgraders(
     faults: &mut Vec<Fault>,
 ) -> BTreeMap<DatabaseName, Vec<MemberName>> {
     let profile = input.profile;
-    let needed = kinds(&profile.stages, &[], |_, on| on == On::Holder);
+    let needed = kinds(&profile.stages, &[], |_, on| on == On::MigratingNode);
     let able = |member: &MemberName| {
         input.observed.members.get(member).is_some_and(|s| s.reachable && lacks(s, &needed).is_empty())
     };
     let mut all = BTreeMap::new();
     for database in input.cluster.databases.keys() {
         let target = SharedTarget::Database(database.clone());
-        let doors =
+        let lockouts =
             executors.iter().find(|(t, _)| *t == target).map(|(_, c)| c.as_slice()).unwrap_or_default();
-        let other_door = |member: &MemberName| doors.iter().any(|executor| executor != member);
+        let other_executor = |member: &MemberName| lockouts.iter().any(|executor| executor != member);
         let mut members = profile.migrating(input.cluster, database);
-        members.retain(|m| able(m) && (other_door(m) || sole_agent(input, database).is_some()));
+        members.retain(|m| able(m) && (other_executor(m) || sole_agent(input, database).is_some()));
         if members.is_empty() {
             let found = match &profile.upgrader {
                 Eligible::Any => "every member".to_owned(),
@@ -240,7 +240,7 @@ fn upgraders(
                 Fault::new(FaultCode::NobodyMayUpgrade, format!("no member may migrate {database}"))
                     .found(format!(
                         "eligible: {found}; lockout managed by: {}",
-                        doors.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ")
+                        lockouts.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ")
                     ))
                     .allowed("a member that can run upgrade-database while another agent manages the lockout")
                     .help("name a second executor of this database, or update the agents"),

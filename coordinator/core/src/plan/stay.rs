@@ -8,14 +8,14 @@ use crate::{
     profile::{
         model::{StepTemplate, With},
         proof::{ProbeTemplate, ProofTemplate},
-        resolve::Scope,
+        resolve::TemplateScope,
     },
     spec::Engine,
 };
 
 /// The steps of the way forward that apply.
 fn steps<'a>(input: &PlanInput<'a>) -> impl Iterator<Item = &'a StepTemplate> + Clone {
-    let scope = Scope::new(input.profile, input.cluster);
+    let scope = TemplateScope::new(input.profile, input.cluster);
     input.profile.stages.iter().flat_map(|stage| &stage.steps).filter(move |step| scope.holds(&step.when))
 }
 
@@ -40,7 +40,7 @@ pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
             return Some(format!("no other member would get the users of {member} while its service starts"));
         }
     }
-    let scope = Scope::new(input.profile, input.cluster);
+    let scope = TemplateScope::new(input.profile, input.cluster);
     let asks = |proof: &ProofTemplate| {
         let mut probes = proof.probes.iter().filter(|probe| scope.holds(&probe.when));
         probes.any(|probe| matches!(probe.what, ProbeTemplate::Http { .. } | ProbeTemplate::Tcp { .. }))
@@ -48,7 +48,7 @@ pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
     let mut started = false;
     for step in until_admission(input) {
         match step.kind {
-            ActionKind::OpenDoor | ActionKind::SwitchRelease => continue,
+            ActionKind::Unlock | ActionKind::SwitchRelease => continue,
             ActionKind::StartService => started = true,
             ActionKind::Prove if started => {}
             kind => {
@@ -66,7 +66,7 @@ pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
 
 /// Tells people that the profile asks for it in vain.
 pub(super) fn warning(input: &PlanInput<'_>) -> Option<Fault> {
-    let scope = Scope::new(input.profile, input.cluster);
+    let scope = TemplateScope::new(input.profile, input.cluster);
     let wishes = |step: &StepTemplate| match &step.with {
         With::Upgrade { until: Some(until), .. } => scope.flag(&until.stays).unwrap_or(false),
         _ => false,

@@ -12,7 +12,7 @@ use crate::{
     ids::{DatabaseName, SettingName},
     profile::{
         model::{On, Stage, StepTemplate, Wait, With},
-        resolve::Scope,
+        resolve::TemplateScope,
         template::Template,
     },
     spec::{ClusterSpec, ServerSetting},
@@ -23,7 +23,7 @@ use crate::{
 pub(super) fn around(
     mut stages: Vec<Stage>,
     cluster: &ClusterSpec,
-    scope: Scope<'_>,
+    scope: TemplateScope<'_>,
     way: Direction,
 ) -> Vec<Stage> {
     let has =

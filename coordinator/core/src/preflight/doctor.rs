@@ -15,14 +15,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long something may stay owed before it is told: longer than the outage of any usual rollout.
-const OWED_OLD_MS: u64 = 3_600_000;
+const CHANGE_OLD_MS: u64 = 3_600_000;
 
 /// Who was not told so long ago knows it by now.
 const NOTICE_OLD_MS: u64 = 24 * 3_600_000;
 
 /// What a diagnosis rests on.
 #[derive(Debug)]
-pub struct Seen<'a> {
+pub struct DoctorFacts<'a> {
     /// What the source knows.
     pub state: &'a State,
     /// Whose knowledge it is.
@@ -50,7 +50,7 @@ pub struct DoctorView {
 }
 
 /// The diagnosis.
-pub fn diagnose(seen: Seen<'_>) -> DoctorView {
+pub fn diagnose(seen: DoctorFacts<'_>) -> DoctorView {
     let (mut findings, mut unseen) = (Vec::new(), Vec::new());
     group(&seen, &mut findings, &mut unseen);
     match seen.state.config.as_deref() {
@@ -96,7 +96,12 @@ pub fn diagnose(seen: Seen<'_>) -> DoctorView {
 }
 
 /// What preflight says against a rollout, and what stands around the members.
-fn cluster(seen: &Seen<'_>, spec: &ClusterSpec, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
+fn cluster(
+    seen: &DoctorFacts<'_>,
+    spec: &ClusterSpec,
+    findings: &mut Vec<Finding>,
+    unseen: &mut Vec<String>,
+) {
     let mut looks = seen.looks.clone();
     // Who was not asked is unseen, not wrong.
     for name in
@@ -151,7 +156,7 @@ fn cluster(seen: &Seen<'_>, spec: &ClusterSpec, findings: &mut Vec<Finding>, uns
 }
 
 /// Whether anything can be decided, and how much may still be lost.
-fn group(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
+fn group(seen: &DoctorFacts<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
     if seen.state.group.is_none() {
         let text = "this agent has not joined a cluster";
         findings.push(Finding::new(
@@ -222,14 +227,14 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
             ));
         }
     }
-    for (key, owed) in rollout.owed_open() {
-        let age = now.0.saturating_sub(owed.since.0);
-        if age >= OWED_OLD_MS {
+    for (key, change) in rollout.changes_to_revert() {
+        let age = now.0.saturating_sub(change.since.0);
+        if age >= CHANGE_OLD_MS {
             let text = format!(
                 "changed {} min ago by step {} and not reverted; it was {:?}",
                 age / 60_000,
-                owed.step,
-                owed.captured
+                change.step,
+                change.captured
             );
             let remedy = format!(
                 "{remedy} shows how to revert it; by hand: lockkeeper emergency show; to keep it: lockkeeper changes accept {} --reason R",
@@ -238,7 +243,7 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(
                 key.0.clone(),
                 FindingVerdict::Warning,
-                Word::StillOwed,
+                Word::NotReverted,
                 text,
                 remedy,
             ));

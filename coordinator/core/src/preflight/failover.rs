@@ -9,8 +9,8 @@ use crate::{
     cluster::{ClusterSpec, Engine},
     ids::DatabaseName,
     observe::{LockoutFacts, ServerFacts, Standby},
-    plan::{Action, OwedKey, trial::size},
-    rollout::{Rollout, State, Status, StepPhase, rollback, state::OwedState},
+    plan::{Action, ChangeKey, trial::size},
+    rollout::{Rollout, State, Status, StepPhase, rollback, state::RevertState},
     version::Version,
 };
 
@@ -61,11 +61,14 @@ pub(super) fn reverted(state: &State, spec: &ClusterSpec, looks: &Looks) -> Vec<
 }
 
 fn reverted_in(state: &State, name: &DatabaseName, looks: &Looks) -> Option<Vec<Finding>> {
-    let (group, key) = (state.group.as_ref()?, OwedKey(format!("{name}/door")));
-    let (rollout, change) =
-        state.history.iter().rev().find_map(|rollout| Some((rollout, rollout.owed.get(&key)?)))?;
+    let (group, key) = (state.group.as_ref()?, ChangeKey(format!("{name}/door")));
+    let (rollout, change) = state
+        .history
+        .iter()
+        .rev()
+        .find_map(|rollout| Some((rollout, rollout.temporary_changes.get(&key)?)))?;
     // Otherwise a person has taken the database over.
-    if !matches!(change.state, OwedState::Restored { .. }) {
+    if !matches!(change.state, RevertState::Restored { .. }) {
         return None;
     }
     // A higher token belongs to a rollout that this copy of the log does not have.

@@ -1,6 +1,6 @@
 //! The machines: what their identity proves, their clocks, their room, and doors that people left open.
 
-use super::{Finding, FindingVerdict, Looks, code, doctor::Seen};
+use super::{Finding, FindingVerdict, Looks, code, doctor::DoctorFacts};
 use crate::{
     ids::MemberName,
     observe::{HostFacts, MachineFacts, Room},
@@ -17,7 +17,7 @@ const ROOM_SHORT: u64 = 64 << 20;
 /// Less than this, or than a twentieth of the disk, is told while there is time.
 const ROOM_LOW: u64 = 1 << 30;
 
-pub(super) fn look(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
+pub(super) fn look(seen: &DoctorFacts<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
     twins(seen, findings);
     findings.extend(uncut(seen.looks, seen.state));
     for (name, node) in &seen.state.nodes {
@@ -57,7 +57,7 @@ pub(super) fn look(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Ve
 }
 
 /// Machines that were made from one disk after its first boot: nothing on it tells one from another.
-fn twins(seen: &Seen<'_>, findings: &mut Vec<Finding>) {
+fn twins(seen: &DoctorFacts<'_>, findings: &mut Vec<Finding>) {
     let mut ids: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (name, look) in seen.looks {
         let machine = look.as_ref().ok().and_then(|facts| facts.machine.as_ref());
@@ -92,7 +92,7 @@ pub fn uncut(looks: &Looks, state: &State) -> Option<Finding> {
 }
 
 /// Other machines that have this node's identity. Each can do nothing to the group, but what else it does nobody here knows.
-fn copies(seen: &Seen<'_>, name: &MemberName, findings: &mut Vec<Finding>) {
+fn copies(seen: &DoctorFacts<'_>, name: &MemberName, findings: &mut Vec<Finding>) {
     for copy in seen.sightings.get(name).into_iter().flat_map(|sighting| &sighting.copies) {
         let ago = |at: u64| seen.asked.1.0.saturating_sub(at) / 60_000;
         let place = if copy.address.is_empty() { "an unknown address" } else { &copy.address };

@@ -1,7 +1,7 @@
 //! What the steps of an upgrade and of its rollback need now, before the first of them has run.
 
 use crate::{
-    cluster::{BalancerKind, ClusterSpec, Door},
+    cluster::{BalancerKind, ClusterSpec, LockoutMethod},
     ids::{DatabaseName, MemberName},
     observe::{APPLICATION, AccountQuery, Requirement},
     path::lies_in,
@@ -51,7 +51,7 @@ impl Needs {
         let upgraders = plan::eligible(profile, spec);
         let hosts = |step: &Step| match (&step.who, step.target.shared()) {
             (Who::Member(member), _) => Some(vec![member.clone()]),
-            (Who::Holder(database), _) => upgraders.get(database).cloned(),
+            (Who::MigratingNode(database), _) => upgraders.get(database).cloned(),
             (_, Some(SharedTarget::Balancer(name))) => {
                 Some(spec.executors(&spec.balancers.get(&name)?.executors))
             }
@@ -256,7 +256,7 @@ impl<'a> Earlier<'a> {
             other => return Some(other),
         };
         let has_logins = |name: &DatabaseName| {
-            spec.databases.get(name).is_some_and(|database| database.door == Door::Login)
+            spec.databases.get(name).is_some_and(|database| database.lockout == LockoutMethod::Login)
         };
         match (&condition, &step.target) {
             // Other checks may well be about other hosts.

@@ -2,7 +2,7 @@
 
 use super::{Finding, FindingVerdict, foreign_locks};
 use crate::{
-    cluster::{ClusterSpec, DatabaseSpec, WayBack},
+    cluster::{BackupMethod, ClusterSpec, DatabaseSpec},
     fault::{Fault, FaultCode},
     identity::Actor,
     ids::DatabaseName,
@@ -111,7 +111,7 @@ fn limits<'a>(
         let uncounted = seen.and_then(|seen| seen.uncounted.as_ref()).map(|why| halts("unlock", why));
         let unwatched = seen.filter(|seen| !seen.unwatched.is_empty()).map(|seen| {
             let why = format!("Lockkeeper cannot see whether {} write during the migration", seen.unwatched.join(", "));
-            if spec.way_back == WayBack::Snapshot {
+            if spec.backup_method == BackupMethod::Snapshot {
                 return halts("start of the migration", &format!("the snapshot overwrites it, and {why}"));
             }
             format!(

@@ -8,7 +8,7 @@ use crate::{
     plan::trial::{Trial, TrialHistory},
     profile::{
         Profile,
-        resolve::{Scope, Versions},
+        resolve::{TemplateScope, Versions},
     },
     rollout::files::CARRIED_MAX,
     version::Version,
@@ -22,7 +22,7 @@ pub(super) fn paths(
     member: &MemberName,
     to: Option<&Version>,
 ) -> Vec<String> {
-    let scope = Scope::new(profile, spec).of_member(member);
+    let scope = TemplateScope::new(profile, spec).of_member(member);
     let scope = to.map_or(scope, |to| scope.with_versions(Versions { from: to, to, version: to }));
     let paths = profile.shared.iter().filter(|_| !scope.is_worker());
     paths.flat_map(|path| scope.list(std::slice::from_ref(path))).flatten().collect()

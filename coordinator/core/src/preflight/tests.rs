@@ -29,7 +29,7 @@ fn a_foreign_lock_blocks_unless_it_may_be_daily_work() {
         let lock = ForeignLock {
             tool,
             lock: "table t".into(),
-            holder: "web1".into(),
+            held_by: "web1".into(),
             since: "today".into(),
             life,
             proof: "so it is".into(),

@@ -3,7 +3,7 @@
 use super::{
     Profile,
     model::{CommandTemplate, Members, On, SettingTemplate, VersionTemplate, With},
-    resolve::{Scope, Unfilled, Versions},
+    resolve::{TemplateScope, Unfilled, Versions},
 };
 use crate::{
     ids::{DatabaseName, MemberName, SettingName},
@@ -35,7 +35,7 @@ pub enum VersionQuery {
 impl Profile {
     /// How this member's installed version is found.
     pub fn version_query(&self, spec: &ClusterSpec, member: &MemberName) -> Result<VersionQuery, Unfilled> {
-        let scope = Scope::new(self, spec).of_member(member);
+        let scope = TemplateScope::new(self, spec).of_member(member);
         // Which versions the release is about makes no difference to this question.
         let any = &Version::new("0").map_err(|error| Unfilled::NoMeaning(error.to_string()))?;
         if let Some(release) =
@@ -48,14 +48,14 @@ impl Profile {
 
     /// The SQL that answers this database's schema version; empty if the profile has none.
     pub fn schema_query(&self, spec: &ClusterSpec, database: &DatabaseName) -> Result<String, Unfilled> {
-        let scope = Scope::new(self, spec).of_database(database);
+        let scope = TemplateScope::new(self, spec).of_database(database);
         self.schema.as_ref().map_or(Ok(String::new()), |schema| scope.text(&schema.query))
     }
 
     /// The settings of databases that a rollout of this cluster changes.
     pub(crate) fn shared_changes<'a>(
         &'a self,
-        scope: Scope<'a>,
+        scope: TemplateScope<'a>,
     ) -> impl Iterator<Item = &'a SettingTemplate> {
         let changed = move |setting: &&SettingTemplate| {
             self.steps_of(ActionKind::ChangeSetting).any(|step| {
@@ -72,7 +72,7 @@ impl Profile {
         spec: &ClusterSpec,
         database: &DatabaseName,
     ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
-        let scope = Scope::new(self, spec).of_database(database);
+        let scope = TemplateScope::new(self, spec).of_database(database);
         let settings = self.shared_changes(scope);
         looks(&scope, settings.map(|setting| (setting, setting.said_ready(&scope).unwrap_or(&setting.read))))
     }
@@ -83,7 +83,7 @@ impl Profile {
         spec: &ClusterSpec,
         member: &MemberName,
     ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
-        let scope = Scope::new(self, spec).of_member(member);
+        let scope = TemplateScope::new(self, spec).of_member(member);
         let steps = self.stages.iter().flat_map(|stage| &stage.steps);
         let early = steps.take_while(|step| step.kind != ActionKind::UpgradeDatabase);
         let changes = early.filter(|step| {
@@ -101,7 +101,7 @@ impl Profile {
 
     /// Paths in a release that each member has for itself.
     pub fn release_own(&self, spec: &ClusterSpec) -> Result<Vec<String>, Unfilled> {
-        Scope::new(self, spec).uncompared()
+        TemplateScope::new(self, spec).uncompared()
     }
 
     /// Where a release lies on this member.
@@ -112,11 +112,11 @@ impl Profile {
         version: &Version,
     ) -> Result<String, Unfilled> {
         let versions = Versions { from: version, to: version, version };
-        Scope::new(self, spec).of_member(member).with_versions(versions).release_directory()
+        TemplateScope::new(self, spec).of_member(member).with_versions(versions).release_directory()
     }
 }
 
-impl Scope<'_> {
+impl TemplateScope<'_> {
     /// The `[[version]]` that applies.
     pub(super) fn declared_version(&self) -> Result<Option<VersionQuery>, Unfilled> {
         let query = self.choose(&self.profile.version).map(|template| match template {
@@ -132,7 +132,7 @@ impl Scope<'_> {
 
 impl SettingTemplate {
     /// Its `ready`, unless that is a parameter that the cluster file leaves empty.
-    pub(crate) fn said_ready(&self, scope: &Scope<'_>) -> Option<&CommandTemplate> {
+    pub(crate) fn said_ready(&self, scope: &TemplateScope<'_>) -> Option<&CommandTemplate> {
         let ready = self.ready.as_ref()?;
         let empty = scope.list(&ready.argv).is_ok_and(|argv| argv.is_empty());
         (!empty).then_some(ready)
@@ -141,7 +141,7 @@ impl SettingTemplate {
 
 /// These commands by setting, but for those that name the versions.
 fn looks<'a>(
-    scope: &Scope<'_>,
+    scope: &TemplateScope<'_>,
     commands: impl Iterator<Item = (&'a SettingTemplate, &'a CommandTemplate)>,
 ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
     let looks = commands.map(|(setting, command)| {
@@ -152,7 +152,7 @@ fn looks<'a>(
 
 /// A command, filled in.
 pub(crate) fn command_spec(
-    scope: &Scope<'_>,
+    scope: &TemplateScope<'_>,
     command: &CommandTemplate,
     kind: CommandKind,
 ) -> Result<CommandSpec, Unfilled> {

@@ -1,6 +1,6 @@
 //! The vendor's ladder: which version may follow which.
 
-use super::{Profile, model::ParameterDecl, resolve::Scope};
+use super::{Profile, model::ParameterDecl, resolve::TemplateScope};
 use crate::{
     fault::{Fault, FaultCode},
     spec::{ClusterSpec, Parameter},
@@ -135,8 +135,9 @@ impl Profile {
                 .and_then(|versions| versions.try_into().ok())
                 .ok_or_else(|| unreadable(format!("{text:?}")))
         };
-        let texts =
-            Scope::new(self, spec).list(&self.oldest).map_err(|error| unreadable(error.to_string()))?;
+        let texts = TemplateScope::new(self, spec)
+            .list(&self.oldest)
+            .map_err(|error| unreadable(error.to_string()))?;
         texts.into_iter().map(pair).collect()
     }
 

@@ -2,7 +2,7 @@
 
 mod stage;
 
-use super::{ladder::Ladder, place::Place, release::ReleaseLayout, template::Template};
+use super::{ladder::Ladder, place::TemplatePosition, release::ReleaseLayout, template::Template};
 use crate::{
     ids::{Digest, ProfileName, SettingName},
     spec::{Engine, Parameter},
@@ -61,7 +61,7 @@ pub struct Profile {
     /// What a restore does with the new release, before the set takes the database's place.
     pub restore: Vec<Stage>,
     /// For each parameter what may stand in it, from all the places it is used at.
-    pub(crate) uses: BTreeMap<String, Place>,
+    pub(crate) uses: BTreeMap<String, TemplatePosition>,
 }
 
 impl Profile {

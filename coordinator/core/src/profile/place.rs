@@ -4,7 +4,7 @@ use super::template::{Runtime, Slot};
 
 /// What is known where a template stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct TemplatePosition {
     /// One member is meant.
     pub member: bool,
     /// One database is meant.
@@ -30,7 +30,7 @@ pub enum RuntimeUse {
 
 /// Why a slot may not stand at a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum SlotRefusal {
     /// Only the executing host knows it.
     Runtime,
     /// A password in an argument list.
@@ -45,9 +45,9 @@ pub enum Refusal {
     NoSetting,
 }
 
-impl Place {
+impl TemplatePosition {
     /// Where only parameters are known: the ladder's neighbours, queries, layouts.
-    pub const PLAIN: Place = Place {
+    pub const PLAIN: TemplatePosition = TemplatePosition {
         member: false,
         database: false,
         versions: false,
@@ -87,7 +87,7 @@ impl Place {
 
     /// What is allowed at both places.
     #[must_use]
-    pub fn and(self, other: Place) -> Self {
+    pub fn and(self, other: TemplatePosition) -> Self {
         Self {
             member: self.member && other.member,
             database: self.database && other.database,
@@ -98,27 +98,27 @@ impl Place {
     }
 
     /// Why this slot may not stand here.
-    pub fn refuses(&self, slot: &Slot) -> Option<Refusal> {
+    pub fn refuses(&self, slot: &Slot) -> Option<SlotRefusal> {
         match slot {
             Slot::MemberName | Slot::MemberHost | Slot::MemberValue(_) => {
-                (!self.member).then_some(Refusal::NoMember)
+                (!self.member).then_some(SlotRefusal::NoMember)
             }
             // The layout of releases may itself name the member, so both are asked for.
             Slot::Release => {
                 if !self.versions {
-                    Some(Refusal::NoVersions)
+                    Some(SlotRefusal::NoVersions)
                 } else {
-                    (!self.member).then_some(Refusal::NoMember)
+                    (!self.member).then_some(SlotRefusal::NoMember)
                 }
             }
-            Slot::ReleaseLink => (!self.member).then_some(Refusal::NoMember),
-            Slot::Version | Slot::From | Slot::To => (!self.versions).then_some(Refusal::NoVersions),
-            Slot::Database => (!self.database).then_some(Refusal::NoDatabase),
+            Slot::ReleaseLink => (!self.member).then_some(SlotRefusal::NoMember),
+            Slot::Version | Slot::From | Slot::To => (!self.versions).then_some(SlotRefusal::NoVersions),
+            Slot::Database => (!self.database).then_some(SlotRefusal::NoDatabase),
             Slot::Parameter(_) => None,
-            Slot::Runtime(Runtime::SettingValue) => (!self.setting).then_some(Refusal::NoSetting),
+            Slot::Runtime(Runtime::SettingValue) => (!self.setting).then_some(SlotRefusal::NoSetting),
             Slot::Runtime(runtime) => match (self.runtime, runtime) {
                 (RuntimeUse::Everything, _) => None,
-                (RuntimeUse::Arguments, Runtime::CredentialPassword) => Some(Refusal::Password),
+                (RuntimeUse::Arguments, Runtime::CredentialPassword) => Some(SlotRefusal::Password),
                 (
                     RuntimeUse::Arguments,
                     Runtime::CredentialUser
@@ -131,26 +131,26 @@ impl Place {
                     | Runtime::Token
                     | Runtime::SettingValue,
                 ) => None,
-                (RuntimeUse::Nothing, _) => Some(Refusal::Runtime),
+                (RuntimeUse::Nothing, _) => Some(SlotRefusal::Runtime),
             },
         }
     }
 }
 
-impl Refusal {
+impl SlotRefusal {
     /// For people.
     pub const fn text(self) -> &'static str {
         match self {
-            Refusal::Runtime => {
+            SlotRefusal::Runtime => {
                 "only the executing host knows it; allowed in commands, environments and files"
             }
-            Refusal::Password => {
+            SlotRefusal::Password => {
                 "every process of the host can read argument lists; use the environment or a file"
             }
-            Refusal::NoMember => "it is available only in the context of one member",
-            Refusal::NoDatabase => "it is available only in the context of one database",
-            Refusal::NoVersions => "the versions are not known here",
-            Refusal::NoSetting => "it is available only in the write command of a [[setting]]",
+            SlotRefusal::NoMember => "it is available only in the context of one member",
+            SlotRefusal::NoDatabase => "it is available only in the context of one database",
+            SlotRefusal::NoVersions => "the versions are not known here",
+            SlotRefusal::NoSetting => "it is available only in the write command of a [[setting]]",
         }
     }
 }

@@ -20,7 +20,7 @@ use super::{
         Alternative, CredentialTemplate, Eligible, HttpsTemplate, On, ParameterDecl, Profile, SchemaTemplate,
         ServiceTemplate, SettingTemplate, Stage, StepTemplate, VersionTemplate,
     },
-    place::{Place, RuntimeUse},
+    place::{RuntimeUse, TemplatePosition},
     template::{Slot, Template},
 };
 use crate::{
@@ -37,7 +37,7 @@ pub const FORMAT: i64 = 1;
 /// What the parts of the reader share: declared parameters, and where each is used.
 pub(super) struct Context {
     parameters: BTreeMap<String, ParameterDecl>,
-    uses: RefCell<BTreeMap<String, Place>>,
+    uses: RefCell<BTreeMap<String, TemplatePosition>>,
     settings: Vec<SettingTemplate>,
 }
 
@@ -75,9 +75,10 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
     let ladder = ladder::read(top, &context);
     let upgrader = upgrader(top);
     let needs_sysadmin = top.get("needs_sysadmin").and_then(|item| item.flag());
-    let databases = top.get("databases").map(|item| context.list(&item, Place::PLAIN));
-    let shared =
-        top.get("shared").and_then(|item| context.list(&item, Place::PLAIN.of_member().with_versions()));
+    let databases = top.get("databases").map(|item| context.list(&item, TemplatePosition::PLAIN));
+    let shared = top
+        .get("shared")
+        .and_then(|item| context.list(&item, TemplatePosition::PLAIN.of_member().with_versions()));
     let https = top.get("https").and_then(|item| item.table()).map(|table| https(table, &context));
     let release = release(top, &context);
     let service = alternatives(top, "service", &context, service::service);
@@ -147,24 +148,25 @@ fn upgrader(top: &Section<'_>) -> Option<Eligible> {
 
 fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
     let table = top.need("release", "add [release] with root = \"DIRECTORY OF THE RELEASES\"")?.table()?;
-    let member = Place::PLAIN.of_member();
-    let kind = context.text_or(&table, "kind", DIRECTORIES, Place::PLAIN);
+    let member = TemplatePosition::PLAIN.of_member();
+    let kind = context.text_or(&table, "kind", DIRECTORIES, TemplatePosition::PLAIN);
     let root = if kind == Template::literal(DIRECTORIES) {
         context.need_text(&table, "root", member)
     } else {
         Some(context.text_or(&table, "root", "", member))
     };
     let list = |key, place| table.get(key).and_then(|item| context.list(&item, place)).unwrap_or_default();
-    let [path, image, variable, project] =
-        ["path", "image", "variable", "project"].map(|key| context.text_or(&table, key, "", Place::PLAIN));
+    let [path, image, variable, project] = ["path", "image", "variable", "project"]
+        .map(|key| context.text_or(&table, key, "", TemplatePosition::PLAIN));
     let [packages, files, data, env_files, services] =
-        ["packages", "files", "data", "env_files", "services"].map(|key| list(key, Place::PLAIN));
+        ["packages", "files", "data", "env_files", "services"].map(|key| list(key, TemplatePosition::PLAIN));
     let install = list("install", member.with_versions());
     let migration = list("migration", member.with_versions().with_runtime(RuntimeUse::Arguments));
-    let each = context.text_or(&table, "each", "{version}", Place::PLAIN.of_member().with_versions());
-    let link = context.text_or(&table, "link", "current", Place::PLAIN.of_member());
-    let source = context.text_or(&table, "source", "", Place::PLAIN.of_member().with_versions());
-    let own = table.get("own").map_or(Some(Vec::new()), |item| context.list(&item, Place::PLAIN));
+    let each =
+        context.text_or(&table, "each", "{version}", TemplatePosition::PLAIN.of_member().with_versions());
+    let link = context.text_or(&table, "link", "current", TemplatePosition::PLAIN.of_member());
+    let source = context.text_or(&table, "source", "", TemplatePosition::PLAIN.of_member().with_versions());
+    let own = table.get("own").map_or(Some(Vec::new()), |item| context.list(&item, TemplatePosition::PLAIN));
     let assemble = table.get("assemble").and_then(|item| assemble(item.table()?, context));
     // The layout cannot be made of itself.
     for (key, template) in [("root", root.as_ref()), ("each", Some(&each)), ("link", Some(&link))] {
@@ -200,7 +202,7 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
 }
 
 fn assemble(table: Section<'_>, context: &Context) -> Option<AssemblyTemplate> {
-    let place = Place::PLAIN.of_member().with_versions();
+    let place = TemplatePosition::PLAIN.of_member().with_versions();
     let archive = context.need_text(&table, "archive", place);
     let [additions, settings] = ["additions", "settings"].map(|key| context.text_or(&table, key, "", place));
     let [tool, options, omit] = ["tool", "options", "omit"]
@@ -224,8 +226,8 @@ fn assemble(table: Section<'_>, context: &Context) -> Option<AssemblyTemplate> {
 }
 
 fn schema(table: Section<'_>, context: &Context) -> SchemaTemplate {
-    let query = context.need_text(&table, "query", Place::PLAIN.of_database());
-    let after = context.text_or(&table, "after", "", Place::PLAIN.of_database().with_versions());
+    let query = context.need_text(&table, "query", TemplatePosition::PLAIN.of_database());
+    let after = context.text_or(&table, "after", "", TemplatePosition::PLAIN.of_database().with_versions());
     let from_trial = table.get("from_trial").and_then(|item| item.flag()).unwrap_or_default();
     let same = table.get("same").and_then(|item| ladder::same_schema(&item, context)).unwrap_or_default();
     let may_stay = table.get("may_stay").and_then(|item| item.flag()).unwrap_or_default();
@@ -240,9 +242,9 @@ fn schema(table: Section<'_>, context: &Context) -> SchemaTemplate {
 }
 
 fn https(table: Section<'_>, context: &Context) -> HttpsTemplate {
-    let ca = context.text_or(&table, "ca", "", Place::PLAIN.of_member());
-    let server_name = context.text_or(&table, "server_name", "", Place::PLAIN.of_member());
-    let verify = context.text_or(&table, "verify", "true", Place::PLAIN);
+    let ca = context.text_or(&table, "ca", "", TemplatePosition::PLAIN.of_member());
+    let server_name = context.text_or(&table, "server_name", "", TemplatePosition::PLAIN.of_member());
+    let verify = context.text_or(&table, "verify", "true", TemplatePosition::PLAIN);
     table.finish();
     HttpsTemplate { ca, server_name, verify }
 }
@@ -268,7 +270,7 @@ fn alternatives<T>(
 }
 
 fn version(table: &Section<'_>, context: &Context) -> Option<VersionTemplate> {
-    let place = Place::PLAIN.of_member();
+    let place = TemplatePosition::PLAIN.of_member();
     let file = table.get("file").map(|item| context.template(&item, place));
     let link = table.get("link").map(|item| context.template(&item, place));
     let command = table.get("command").map(|item| context.command(&item, place));
@@ -281,18 +283,18 @@ fn version(table: &Section<'_>, context: &Context) -> Option<VersionTemplate> {
 }
 
 fn credential(table: &Section<'_>, context: &Context) -> Option<CredentialTemplate> {
-    let place = Place::PLAIN.with_versions().with_runtime(RuntimeUse::Everything);
+    let place = TemplatePosition::PLAIN.with_versions().with_runtime(RuntimeUse::Everything);
     let environment = table.get("environment").map(|item| context.table(&item, place));
     let file = table
         .get("file_template")
-        .map(|item| context.template(&item, Place::PLAIN.of_member().with_versions()));
+        .map(|item| context.template(&item, TemplatePosition::PLAIN.of_member().with_versions()));
     let application = table.get("application").map(|item| {
         let table = item.table()?;
         let files = table
             .get("files")
-            .and_then(|item| context.list(&item, Place::PLAIN.of_member().with_versions()))
+            .and_then(|item| context.list(&item, TemplatePosition::PLAIN.of_member().with_versions()))
             .unwrap_or_default();
-        let user = context.text_or(&table, "user", "", Place::PLAIN);
+        let user = context.text_or(&table, "user", "", TemplatePosition::PLAIN);
         let variables = table_or_empty(&table, "environment", context, place);
         table.finish();
         Some(CredentialTemplate::Application { user, files, variables })
@@ -335,7 +337,7 @@ fn whole(
     for (take, give) in [
         (ActionKind::Drain, ActionKind::Admit),
         (ActionKind::StopService, ActionKind::StartService),
-        (ActionKind::ShutDoor, ActionKind::OpenDoor),
+        (ActionKind::LockOut, ActionKind::Unlock),
     ] {
         if has(take) && !has(give) {
             lacks(format!("a [[stage]] has the step {} but none has {}", name(take), name(give)));
@@ -351,14 +353,14 @@ fn whole(
             ActionKind::ProveNoWriters,
             ActionKind::Backup,
             ActionKind::ProveBackup,
-            ActionKind::ShutDoor,
+            ActionKind::LockOut,
         ] {
             if !has(kind) {
                 lacks(format!("a database is upgraded without the step {}", name(kind)));
             }
         }
     }
-    let once = |s: &&StepTemplate| s.on == On::Holder || s.kind == ActionKind::CopyFiles;
+    let once = |s: &&StepTemplate| s.on == On::MigratingNode || s.kind == ActionKind::CopyFiles;
     for step in undo.iter().flat_map(|s| &s.steps).filter(once) {
         lacks(format!("the step {} is not allowed in [[undo]]", step.kind));
     }
@@ -383,7 +385,12 @@ impl Context {
     }
 }
 
-fn table_or_empty(table: &Section<'_>, key: &'static str, context: &Context, place: Place) -> TableTemplate {
+fn table_or_empty(
+    table: &Section<'_>,
+    key: &'static str,
+    context: &Context,
+    place: TemplatePosition,
+) -> TableTemplate {
     table
         .get(key)
         .and_then(|item| context.table(&item, place))

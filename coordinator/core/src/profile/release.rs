@@ -2,7 +2,7 @@
 
 use super::{
     Profile, TableTemplate, VersionQuery,
-    resolve::{Scope, Unfilled, Versions},
+    resolve::{TemplateScope, Unfilled, Versions},
     template::Template,
 };
 use crate::{
@@ -92,7 +92,7 @@ pub struct AssemblyTemplate {
 impl Profile {
     /// Whether this cluster's releases are directories behind a link.
     pub fn has_release_directories(&self, spec: &ClusterSpec) -> bool {
-        Scope::new(self, spec).text(&self.release.kind).is_ok_and(|kind| kind == DIRECTORIES)
+        TemplateScope::new(self, spec).text(&self.release.kind).is_ok_and(|kind| kind == DIRECTORIES)
     }
 
     /// The directory of a member's release and the link that an upgrade switches, if each version has a directory of its own.
@@ -103,7 +103,7 @@ impl Profile {
         version: &Version,
     ) -> Option<(String, String)> {
         let directory = self.release_directory(spec, member, version).ok()?;
-        let link = Scope::new(self, spec).of_member(member).release_link().ok()?;
+        let link = TemplateScope::new(self, spec).of_member(member).release_link().ok()?;
         (self.has_release_directories(spec) && directory.contains(version.as_str()))
             .then_some((directory, link))
     }
@@ -115,11 +115,11 @@ impl Profile {
             return false;
         };
         // Without a version, only an empty text can be filled in.
-        !Scope::new(self, spec).text(&assemble.archive).is_ok_and(|archive| archive.is_empty())
+        !TemplateScope::new(self, spec).text(&assemble.archive).is_ok_and(|archive| archive.is_empty())
     }
 }
 
-impl Scope<'_> {
+impl TemplateScope<'_> {
     /// The archive from which the release directory is built, if it is.
     pub(crate) fn archive(&self) -> Result<Option<String>, Unfilled> {
         let assemble = self.profile.release.assemble.as_ref().filter(|_| self.profile.assembles(self.spec));

@@ -2,7 +2,7 @@
 
 use super::{
     model::{Alternative, Condition, ParameterKind, Profile, TableTemplate},
-    template::{Part, Slot, Template},
+    template::{Slot, Template, TemplatePart},
 };
 use crate::{
     ids::{DatabaseName, MemberName},
@@ -67,7 +67,7 @@ pub struct Versions<'a> {
 
 /// What templates are filled in with.
 #[derive(Debug, Clone, Copy)]
-pub struct Scope<'a> {
+pub struct TemplateScope<'a> {
     pub(super) profile: &'a Profile,
     pub(super) spec: &'a ClusterSpec,
     pub(super) member: Option<(&'a MemberName, &'a MemberSpec)>,
@@ -80,7 +80,7 @@ pub fn parameter<'a>(profile: &'a Profile, spec: &'a ClusterSpec, key: &str) -> 
     spec.parameters.get(key).or_else(|| profile.parameters.get(key)?.default.as_ref())
 }
 
-impl<'a> Scope<'a> {
+impl<'a> TemplateScope<'a> {
     /// Only parameters are known.
     pub const fn new(profile: &'a Profile, spec: &'a ClusterSpec) -> Self {
         Self { profile, spec, member: None, database: None, versions: None }
@@ -143,8 +143,8 @@ impl<'a> Scope<'a> {
         let mut out = String::new();
         for part in template.parts() {
             match part {
-                Part::Text(text) => out.push_str(text),
-                Part::Slot(slot) => out.push_str(&self.slot(slot)?),
+                TemplatePart::Text(text) => out.push_str(text),
+                TemplatePart::Slot(slot) => out.push_str(&self.slot(slot)?),
             }
         }
         Ok(out)

@@ -1,6 +1,6 @@
 //! Members whose label `role` gives them other parameters, or one part of the databases to migrate.
 
-use super::{Eligible, Profile, resolve::Scope};
+use super::{Eligible, Profile, resolve::TemplateScope};
 use crate::{
     ids::{DatabaseName, MemberName},
     spec::{ClusterSpec, Parameter},
@@ -10,7 +10,7 @@ fn role<'a>(spec: &'a ClusterSpec, member: &MemberName) -> Option<&'a String> {
     spec.members.get(member)?.labels.get("role")
 }
 
-impl<'a> Scope<'a> {
+impl<'a> TemplateScope<'a> {
     /// The parameter `role.ROLE.KEY`, which replaces `KEY` on a member with that role.
     pub(super) fn of_role(&self, key: &str) -> Option<&'a Parameter> {
         let role = self.member?.1.labels.get("role")?;
@@ -22,7 +22,7 @@ impl Profile {
     /// The role that migrates a database, if the profile elects by role.
     pub(crate) fn role_for(&self, spec: &ClusterSpec, database: &DatabaseName) -> Option<&String> {
         let Eligible::ByRole(roles) = &self.upgrader else { return None };
-        let order = Scope::new(self, spec).list(&self.databases).unwrap_or_default();
+        let order = TemplateScope::new(self, spec).list(&self.databases).unwrap_or_default();
         let at = order.iter().position(|name| name == database.as_str());
         at.and_then(|at| roles.get(at)).or(roles.last())
     }

@@ -9,12 +9,12 @@ use std::fmt;
 /// A text with slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template {
-    parts: Vec<Part>,
+    parts: Vec<TemplatePart>,
 }
 
 /// A piece of a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum TemplatePart {
     /// Stays as it is.
     Text(String),
     /// Is filled in.
@@ -173,9 +173,9 @@ impl Template {
             match inside(from_brace) {
                 Some(name) => {
                     if !plain.is_empty() {
-                        parts.push(Part::Text(std::mem::take(&mut plain)));
+                        parts.push(TemplatePart::Text(std::mem::take(&mut plain)));
                     }
-                    parts.push(Part::Slot(slot(name).ok_or_else(|| UnknownSlot(name.to_owned()))?));
+                    parts.push(TemplatePart::Slot(slot(name).ok_or_else(|| UnknownSlot(name.to_owned()))?));
                     rest = &from_brace[name.len() + 2..];
                 }
                 None => {
@@ -186,32 +186,32 @@ impl Template {
         }
         plain.push_str(rest);
         if !plain.is_empty() || parts.is_empty() {
-            parts.push(Part::Text(plain));
+            parts.push(TemplatePart::Text(plain));
         }
         Ok(Self { parts })
     }
 
     /// A text without slots.
     pub fn literal(text: impl Into<String>) -> Self {
-        Self { parts: vec![Part::Text(text.into())] }
+        Self { parts: vec![TemplatePart::Text(text.into())] }
     }
 
     /// Its pieces.
-    pub fn parts(&self) -> &[Part] {
+    pub fn parts(&self) -> &[TemplatePart] {
         &self.parts
     }
 
     /// Its slots.
     pub fn slots(&self) -> impl Iterator<Item = &Slot> {
         self.parts.iter().filter_map(|part| match part {
-            Part::Slot(slot) => Some(slot),
-            Part::Text(_) => None,
+            TemplatePart::Slot(slot) => Some(slot),
+            TemplatePart::Text(_) => None,
         })
     }
 
     /// The parameter that this template is, if it is nothing else.
     pub fn only_parameter(&self) -> Option<&str> {
-        if let [Part::Slot(Slot::Parameter(key))] = self.parts.as_slice() { Some(key) } else { None }
+        if let [TemplatePart::Slot(Slot::Parameter(key))] = self.parts.as_slice() { Some(key) } else { None }
     }
 }
 
@@ -260,8 +260,8 @@ fn slot(name: &str) -> Option<Slot> {
 impl fmt::Display for Template {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.parts.iter().try_for_each(|part| match part {
-            Part::Text(text) => f.write_str(text),
-            Part::Slot(slot) => slot.fmt(f),
+            TemplatePart::Text(text) => f.write_str(text),
+            TemplatePart::Slot(slot) => slot.fmt(f),
         })
     }
 }

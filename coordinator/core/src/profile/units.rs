@@ -3,7 +3,7 @@
 use super::{
     Profile,
     model::ServiceTemplate,
-    resolve::{Scope, Unfilled},
+    resolve::{TemplateScope, Unfilled},
 };
 use crate::{ids::MemberName, spec::ClusterSpec};
 
@@ -31,7 +31,7 @@ pub(super) fn service_name(name: &str) -> Result<String, Unfilled> {
     service.ok_or_else(|| Unfilled::NotA(name.to_owned(), "a service"))
 }
 
-impl Scope<'_> {
+impl TemplateScope<'_> {
     /// The unit that serves users; none unless systemd runs the application.
     pub(crate) fn main_unit(&self) -> Option<String> {
         let ServiceTemplate::Systemd { units, .. } = self.choose(&self.profile.service)? else { return None };
@@ -73,20 +73,23 @@ impl Scope<'_> {
 impl Profile {
     /// A member's units, if the profile names them.
     pub fn units(&self, spec: &ClusterSpec, member: &MemberName) -> Vec<String> {
-        Scope::new(self, spec).of_member(member).units().unwrap_or_default()
+        TemplateScope::new(self, spec).of_member(member).units().unwrap_or_default()
     }
 
     /// Whether Docker's daemon may start the old release on a member that has missed an upgrade. An only member misses none.
     pub fn needs_container_guard(&self, spec: &ClusterSpec) -> bool {
         spec.members.len() > 1
-            && matches!(Scope::new(self, spec).choose(&self.service), Some(ServiceTemplate::Compose { .. }))
+            && matches!(
+                TemplateScope::new(self, spec).choose(&self.service),
+                Some(ServiceTemplate::Compose { .. })
+            )
     }
 
     /// Whether a member may be elected to migrate.
     pub(crate) fn may_migrate(&self, spec: &ClusterSpec, member: &MemberName) -> bool {
         match &self.upgrader {
             super::Eligible::Any | super::Eligible::ByRole(_) => {
-                !Scope::new(self, spec).of_member(member).is_worker()
+                !TemplateScope::new(self, spec).of_member(member).is_worker()
             }
             super::Eligible::Pinned(role) => {
                 spec.members.get(member).is_some_and(|own| own.labels.get("role") == Some(role))

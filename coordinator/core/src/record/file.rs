@@ -2,7 +2,7 @@
 //! line with their numbers and a digest over everything before it. Commands are in the bytes of the log (hexadecimal),
 //! because that format is frozen.
 
-use super::{Decision, Entry, Head, Script};
+use super::{Decision, Head, Script, ScriptEntry};
 use crate::{
     audit::AuditHead,
     ids::{Digest, LogIndex},
@@ -127,7 +127,7 @@ pub fn parse(text: &str) -> Result<Script, RecordFault> {
                 let bytes = hex::decode(&stored.command)
                     .map_err(|_| fault(line, "the command is not hexadecimal"))?;
                 let envelope = decode_envelope(&bytes).map_err(|e| fault(line, &e.to_string()))?;
-                entries.push(Entry {
+                entries.push(ScriptEntry {
                     index: stored.index,
                     envelope,
                     state: stored.state,

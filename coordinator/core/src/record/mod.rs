@@ -10,5 +10,5 @@ mod player;
 mod script;
 
 pub use file::{RecordFault, parse, render};
-pub use player::{Difference, Played, Player, play, seal};
-pub use script::{Decision, Entry, Head, Script, Source, assemble};
+pub use player::{Played, Player, ReplayDifference, play, seal};
+pub use script::{Decision, Head, Script, ScriptEntry, ScriptSource, assemble};

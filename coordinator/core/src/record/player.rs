@@ -1,6 +1,6 @@
 //! Applies every entry and makes every decision of a script anew, and says where the first one differs.
 
-use super::{Decision, Entry, Script, digest::Digester};
+use super::{Decision, Script, ScriptEntry, digest::Digester};
 use crate::{
     ids::{Digest, LogIndex},
     rollout::{State, apply, next},
@@ -20,7 +20,7 @@ pub struct Played {
 
 /// The first place where playing gives something else than the script says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Difference {
+pub enum ReplayDifference {
     /// Entries are not in order.
     #[error("LK3611: entry {found} comes after entry {before}: the record is out of order")]
     Order {
@@ -79,15 +79,15 @@ pub enum Difference {
     },
 }
 
-impl Difference {
+impl ReplayDifference {
     /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
-            Difference::Order { .. } => "LK3611",
-            Difference::Audit { .. } => "LK3612",
-            Difference::State { .. } => "LK3613",
-            Difference::Decision { .. } => "LK3614",
-            Difference::Live { .. } => "LK3615",
+            ReplayDifference::Order { .. } => "LK3611",
+            ReplayDifference::Audit { .. } => "LK3612",
+            ReplayDifference::State { .. } => "LK3613",
+            ReplayDifference::Decision { .. } => "LK3614",
+            ReplayDifference::Live { .. } => "LK3615",
         }
     }
 }
@@ -115,16 +115,16 @@ impl Player {
     ///
     /// # Errors
     /// When entries are out of order, or the audit differs from what was written at the time.
-    pub fn apply(&mut self, entry: &Entry) -> Result<Digest, Difference> {
+    pub fn apply(&mut self, entry: &ScriptEntry) -> Result<Digest, ReplayDifference> {
         if entry.index <= self.state.applied {
-            return Err(Difference::Order { before: self.state.applied, found: entry.index });
+            return Err(ReplayDifference::Order { before: self.state.applied, found: entry.index });
         }
         apply(&mut self.state, entry.index, &entry.envelope);
         self.played.entries += 1;
         if let Some(audit) = &entry.audit {
             self.played.audited += 1;
             if *audit != self.state.audit {
-                return Err(Difference::Audit {
+                return Err(ReplayDifference::Audit {
                     index: entry.index,
                     what: format!("{:?}", entry.envelope.command.kind()),
                     expected: audit.digest.clone(),
@@ -139,14 +139,14 @@ impl Player {
     ///
     /// # Errors
     /// When something else is decided.
-    pub fn decide(&mut self, decision: &Decision) -> Result<(), Difference> {
+    pub fn decide(&mut self, decision: &Decision) -> Result<(), ReplayDifference> {
         self.played.decisions += 1;
         let commands = next(&self.state, &decision.facts);
         if commands == decision.commands {
             return Ok(());
         }
         let words = |commands: &[crate::rollout::Command]| format!("{commands:?}");
-        Err(Difference::Decision {
+        Err(ReplayDifference::Decision {
             after: decision.after,
             expected: words(&decision.commands),
             found: words(&commands),
@@ -163,7 +163,7 @@ impl Player {
 ///
 /// # Errors
 /// When the audit written at the time does not fit what is applied now.
-pub fn seal(mut script: Script) -> Result<Script, Difference> {
+pub fn seal(mut script: Script) -> Result<Script, ReplayDifference> {
     let mut player = Player::new(script.base.clone());
     for entry in &mut script.entries {
         entry.state = player.apply(entry)?;
@@ -175,7 +175,7 @@ pub fn seal(mut script: Script) -> Result<Script, Difference> {
 ///
 /// # Errors
 /// The first difference.
-pub fn play(script: &Script) -> Result<Played, Difference> {
+pub fn play(script: &Script) -> Result<Played, ReplayDifference> {
     let mut player = Player::new(script.base.clone());
     let mut decisions = script.decisions.iter().peekable();
     for entry in &script.entries {
@@ -186,7 +186,7 @@ pub fn play(script: &Script) -> Result<Played, Difference> {
         if found != entry.state {
             let (index, expected) = (entry.index, entry.state.clone());
             let what = format!("{:?}", entry.envelope.command.kind());
-            return Err(Difference::State { index, what, expected, found });
+            return Err(ReplayDifference::State { index, what, expected, found });
         }
     }
     for decision in decisions {
@@ -196,7 +196,7 @@ pub fn play(script: &Script) -> Result<Played, Difference> {
     if let Some(live) = &script.head.live {
         let found = player.state.digest();
         if found != *live {
-            return Err(Difference::Live { index: script.head.to, expected: live.clone(), found });
+            return Err(ReplayDifference::Live { index: script.head.to, expected: live.clone(), found });
         }
     }
     Ok(player.played)

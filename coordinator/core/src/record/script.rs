@@ -17,7 +17,7 @@ pub struct Script {
     /// The state it begins with; the empty one, or that of a snapshot.
     pub base: State,
     /// Log entries with commands, in order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ScriptEntry>,
     /// Decisions of the leader, in the order they were made.
     pub decisions: Vec<Decision>,
 }
@@ -44,7 +44,7 @@ pub struct Head {
 
 /// The node a script is assembled from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Source {
+pub struct ScriptSource {
     /// Its build.
     pub build: String,
     /// Agent or directory.
@@ -57,7 +57,7 @@ pub struct Source {
 
 /// Puts a script together from a log. The digests of states are left empty: [`super::seal`] fills them in.
 pub fn assemble(
-    source: Source,
+    source: ScriptSource,
     from: LogIndex,
     base: State,
     log: Vec<(LogIndex, Envelope)>,
@@ -65,9 +65,9 @@ pub fn assemble(
     mut decisions: Vec<Decision>,
 ) -> Script {
     let audits: BTreeMap<LogIndex, AuditHead> = trail.entries().map(|e| (e.index, e.head())).collect();
-    let entries: Vec<Entry> = log
+    let entries: Vec<ScriptEntry> = log
         .into_iter()
-        .map(|(index, envelope)| Entry {
+        .map(|(index, envelope)| ScriptEntry {
             index,
             envelope,
             state: Digest(String::new()),
@@ -89,7 +89,7 @@ pub fn assemble(
 }
 
 /// The group: of the state it begins with, or of its first entry.
-fn group_of(base: &State, entries: &[Entry]) -> ClusterId {
+fn group_of(base: &State, entries: &[ScriptEntry]) -> ClusterId {
     let founded = entries.iter().find_map(|e| match &e.envelope.command {
         Command::Init { cluster, .. } => Some(cluster.clone()),
         _ => None,
@@ -99,7 +99,7 @@ fn group_of(base: &State, entries: &[Entry]) -> ClusterId {
 
 /// One command of the log.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
+pub struct ScriptEntry {
     /// Its log index.
     pub index: LogIndex,
     /// The command.

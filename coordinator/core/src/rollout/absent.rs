@@ -6,7 +6,7 @@
 use super::{
     Command, Facts,
     apply::{may_exclude_lost, stopped_by_rollout},
-    automatic::{self, Recourse, Stage},
+    automatic::{self, PolicyStage, Recourse},
     command::{CommandKind, HaltCause},
     excluded::about,
     outlook::{Outlook, outlook},
@@ -37,7 +37,7 @@ impl Rollout {
     }
 
     /// The way that a rollback would take now.
-    fn way_back(&self) -> Direction {
+    fn rollback_direction(&self) -> Direction {
         if self.rollback_method() == Method::Restore { Direction::Restore } else { Direction::Undo }
     }
 }
@@ -63,7 +63,7 @@ fn is_harmless(rollout: &Rollout, member: &MemberName, way: Direction) -> bool {
     } else {
         stopped_by_rollout(rollout, member).is_some()
     };
-    let mut unlocks = rollout.plan.way(way).iter().filter(|step| step.action.kind() == ActionKind::OpenDoor);
+    let mut unlocks = rollout.plan.way(way).iter().filter(|step| step.action.kind() == ActionKind::Unlock);
     match way {
         // The schema stays, and no release is switched before the migration.
         Direction::Undo => true,
@@ -117,14 +117,14 @@ enum Late {
 
 fn late(rollout: &Rollout, member: &MemberName) -> Late {
     use ActionKind::{
-        AdmitHolder, Backup, CloseGrant, CopyFiles, JudgeSchema, MintCredential, OpenDoor, Prove,
-        ProveBackup, ProveNoWriters, ShutDoor, UpgradeDatabase,
+        AdmitMigration, Backup, CheckSchema, CloseGrant, CopyFiles, CreateLogin, LockOut, Prove, ProveBackup,
+        ProveNoWriters, Unlock, UpgradeDatabase,
     };
     let has = |step: &&Step| matches!(rollout.phase(step.id), Some(StepPhase::Assigned { member: had, .. }) if had == member);
     let effect = |step: &Step| match step.action.kind() {
         _ if step.target.shared().is_none() => Late::Harmless,
-        ProveNoWriters | Prove | JudgeSchema | MintCredential => Late::Harmless,
-        ShutDoor | AdmitHolder | UpgradeDatabase | CloseGrant | OpenDoor => Late::Harmless,
+        ProveNoWriters | Prove | CheckSchema | CreateLogin => Late::Harmless,
+        LockOut | AdmitMigration | UpgradeDatabase | CloseGrant | Unlock => Late::Harmless,
         Backup | ProveBackup | CopyFiles if rollout.no_return().is_none() => Late::SpoilsBackup,
         _ => Late::Harms,
     };
@@ -173,15 +173,15 @@ pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction
     {
         return Some(way);
     }
-    let back = rollout.way_back();
+    let back = rollout.rollback_direction();
     let has_backup =
         || rollout.plan.targets.databases.keys().any(|name| rollout.keeper(name) == Some(member));
     let turns = match automatic::stage(rollout) {
-        Some(stage) => matches!(stage, Stage::Turn | Stage::EndMigration),
+        Some(stage) => matches!(stage, PolicyStage::Turn | PolicyStage::EndMigration),
         None => {
             is_policy
                 && !rollout.has_sound_member()
-                && !matches!(automatic::going_back(rollout), Stage::Declined(_))
+                && !matches!(automatic::going_back(rollout), PolicyStage::Declined(_))
         }
     };
     (way == Direction::Forward

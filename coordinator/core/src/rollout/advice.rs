@@ -3,7 +3,7 @@
 use super::rollback::Method;
 use crate::{
     ids::{BalancerName, DatabaseName, MemberName, StepId},
-    plan::OwedKey,
+    plan::ChangeKey,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -11,7 +11,6 @@ use std::fmt;
 /// Something that a person can do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "the fields are the arguments of the command")]
 pub enum Choice {
     /// Run a failed step again, with what it relies on.
     Retry { step: StepId },
@@ -36,7 +35,8 @@ pub enum Choice {
     /// Remove a witness from the group.
     RemoveMember { member: MemberName },
     /// Answer for a temporary change that is not reverted.
-    AcceptOwed { key: OwedKey },
+    #[serde(rename = "accept-owed")]
+    AcceptChange { key: ChangeKey },
     /// End a step that is under way.
     Cancel { step: StepId },
     /// Read a step's output. It alone changes nothing.
@@ -99,7 +99,7 @@ impl From<Choice> for Advice {
             Choice::RemoveMember { member } => {
                 (format!("member remove {member} --reason R"), "continue without it")
             }
-            Choice::AcceptOwed { key } => {
+            Choice::AcceptChange { key } => {
                 (format!("changes accept {key} --reason R"), "finish without reverting it")
             }
             Choice::Cancel { step } => (format!("cancel {step}"), "stop the step and mark it as failed"),

@@ -53,13 +53,13 @@ impl Assignment {
     /// An attempt that nobody hands out, or no more, with what its host needs to know. Nothing is handed over with it: no
     /// grant, no permission.
     pub fn unassigned(rollout: &Rollout, step: &Step, attempt: AttemptRef) -> Self {
-        let owed = step.settles.as_ref().and_then(|owed| rollout.owed.get(owed));
+        let key = step.settles.as_ref().and_then(|key| rollout.temporary_changes.get(key));
         Self {
             attempt,
             step: step.clone(),
             plan: rollout.plan.clone(),
             inputs: rollout.outputs.clone(),
-            captured: owed.map(|owed| owed.captured.clone()),
+            captured: key.map(|change| change.captured.clone()),
             grants: BTreeMap::new(),
             permitted: BTreeSet::new(),
             held: Vec::new(),
@@ -94,7 +94,7 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
                 let captured = step
                     .settles
                     .as_ref()
-                    .and_then(|k| rollout.owed.get(k))
+                    .and_then(|k| rollout.temporary_changes.get(k))
                     .filter(|o| o.state.is_open())
                     .map(|o| o.captured.clone());
                 Some(Assignment {
@@ -140,7 +140,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     if rollout.settle_deferred(step).is_some() {
         inputs.insert(super::health::SETTLES_LATER.to_owned(), String::new());
     }
-    if matches!(&step.action, Action::AdmitHolder(admit) if rollout.plan.policy.sole_agent(&admit.database).is_some())
+    if matches!(&step.action, Action::AdmitMigration(admit) if rollout.plan.policy.sole_agent(&admit.database).is_some())
     {
         inputs.insert(SOLE_AGENT.to_owned(), String::new());
     }
@@ -186,7 +186,7 @@ fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
     let executors = |database: &DatabaseName| {
         rollout.plan.targets.databases.get(database).map_or(&[][..], |spec| &spec.executors)
     };
-    let admits = matches!(&step.action, Action::AdmitHolder(act) if !executors(&act.database).is_empty());
+    let admits = matches!(&step.action, Action::AdmitMigration(act) if !executors(&act.database).is_empty());
     let installs = matches!(&step.action, Action::ChangeSetting(installed) if installed.value == to);
     if !upgrades(step) && !installs && !admits {
         return Vec::new();
@@ -206,7 +206,10 @@ fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
     };
     // What was so already is owed by nobody, and is wanted all the same.
     let settled = |step: &Step| {
-        step.owes.as_ref().and_then(|key| rollout.owed.get(key)).is_some_and(|owed| !owed.state.is_open())
+        step.makes_change
+            .as_ref()
+            .and_then(|key| rollout.temporary_changes.get(key))
+            .is_some_and(|change| !change.state.is_open())
     };
     let changed = steps.iter().filter(|other| {
         other.id != step.id && rollout.is_done(other.id) && concerns(&other.target) && !settled(other)

@@ -11,7 +11,7 @@ use super::{
     amend::as_planned,
     apply::check_config,
     clean_up, earlier, proven,
-    state::{Config, Group},
+    state::{Config, GroupIdentity},
 };
 use crate::{
     fault::{Fault, FaultCode, Report},
@@ -26,7 +26,7 @@ const DIFFERENCES_SHOWN: usize = 5;
 
 /// Why a plan may be neither approved nor started.
 #[derive(Debug)]
-pub enum Refusal {
+pub enum PlanRefusal {
     /// It was made for another state of the log.
     Outdated(Rejection),
     /// The cluster would not make it.
@@ -37,16 +37,16 @@ pub enum Refusal {
 ///
 /// Of `now` only two things are read: the trials, for a forecast that decides something, and the identities of the
 /// databases, for an amendment.
-pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) -> Result<(), Refusal> {
-    let stale = |cause| Err(Refusal::Outdated(Rejection::StalePlan(cause)));
+pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) -> Result<(), PlanRefusal> {
+    let stale = |cause| Err(PlanRefusal::Outdated(Rejection::StalePlan(cause)));
     match &state.rollout {
         // Applying it again only attaches.
         Some(active) if active.plan.hash == plan.hash => return Ok(()),
         Some(active) if plan.parent.as_ref().is_some_and(|parent| *parent != active.plan.hash) => {
-            return Err(Refusal::Outdated(Rejection::RolloutActive(active.id)));
+            return Err(PlanRefusal::Outdated(Rejection::RolloutActive(active.id)));
         }
         None if plan.parent.is_some() => {
-            return Err(Refusal::Outdated(Rejection::NotAmended(Cause::AmendedRolloutEnded)));
+            return Err(PlanRefusal::Outdated(Rejection::NotAmended(Cause::AmendedRolloutEnded)));
         }
         Some(_) | None => {}
     }
@@ -59,8 +59,8 @@ pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) 
     if state.history.iter().any(|past| past.plan.hash == plan.hash) {
         return stale(Cause::AlreadyApplied);
     }
-    check_config(state, plan).map_err(Refusal::Outdated)?;
-    clean_up::check(state, plan).map_err(|why| Refusal::Outdated(Rejection::StalePlan(why)))?;
+    check_config(state, plan).map_err(PlanRefusal::Outdated)?;
+    clean_up::check(state, plan).map_err(|why| PlanRefusal::Outdated(Rejection::StalePlan(why)))?;
     // The name of a backup follows from the plan's time, which nothing can confirm.
     let names = backups(plan);
     if state.history.iter().any(|past| !backups(&past.plan).is_disjoint(&names)) {
@@ -86,7 +86,7 @@ fn backups(plan: &Plan) -> BTreeSet<&str> {
 /// The plan that the cluster makes for the same request.
 fn expected(
     state: &State,
-    group: &Group,
+    group: &GroupIdentity,
     config: &Config,
     profile: &Profile,
     plan: &Plan,
@@ -198,7 +198,7 @@ fn take_timings(expected: &mut Plan, plan: &Plan) {
     }
 }
 
-fn not_derived(plan: &Plan, mut differences: Vec<String>) -> Refusal {
+fn not_derived(plan: &Plan, mut differences: Vec<String>) -> PlanRefusal {
     let more = differences.len().saturating_sub(DIFFERENCES_SHOWN);
     differences.truncate(DIFFERENCES_SHOWN);
     differences.extend((more > 0).then(|| format!("and {more} more")));
@@ -206,7 +206,7 @@ fn not_derived(plan: &Plan, mut differences: Vec<String>) -> Refusal {
         differences.push("its header or the order of its steps differs".to_owned());
     }
     let message = format!("plan {} does not match the current cluster file and profile", plan.hash.short());
-    Refusal::NotDerived(Report::one(
+    PlanRefusal::NotDerived(Report::one(
         Fault::new(FaultCode::PlanNotDerived, message)
             .found(differences.join("; "))
             .help("make the plan again; to change policy or commands, an admin applies another cluster file"),

@@ -93,7 +93,7 @@ pub enum Recourse {
 
 /// What the policy makes of a halt, as far as the log tells.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stage {
+pub enum PolicyStage {
     /// An operator has to decide, for this reason.
     Declined(String),
     /// Cancel the migration, and lock its node out.
@@ -118,30 +118,31 @@ pub(super) fn choose(rollout: &Rollout, facts: &Facts) -> Option<Command> {
         return go_on(Recourse::Resume);
     }
     let stage = stage(rollout);
-    if let Some(Stage::GoOn(recourse)) = stage {
+    if let Some(PolicyStage::GoOn(recourse)) = stage {
         return go_on(recourse);
     }
     if let Some(command) = absent::next(rollout, facts) {
         return Some(command);
     }
     let obstacle = match (stage?, &facts.rollback_look) {
-        (Stage::Declined(_) | Stage::Wait | Stage::GoOn(_), _) | (Stage::Turn, Some(LastLook::UnderWay)) => {
+        (PolicyStage::Declined(_) | PolicyStage::Wait | PolicyStage::GoOn(_), _)
+        | (PolicyStage::Turn, Some(LastLook::UnderWay)) => {
             return None;
         }
-        (Stage::Turn, Some(LastLook::Stops(obstacle))) => Some(obstacle.clone()),
-        (Stage::Turn | Stage::EndMigration | Stage::Continue, _) => None,
+        (PolicyStage::Turn, Some(LastLook::Stops(obstacle))) => Some(obstacle.clone()),
+        (PolicyStage::Turn | PolicyStage::EndMigration | PolicyStage::Continue, _) => None,
     };
     missing(rollout, facts).is_none().then_some(Command::AutoRollback { rollout: rollout.id, obstacle })
 }
 
 /// The rows that need only the log. None if the rollout goes its way, or the policy has no say in it.
-pub fn stage(rollout: &Rollout) -> Option<Stage> {
+pub fn stage(rollout: &Rollout) -> Option<PolicyStage> {
     if rollout.plan.policy.on_failure != OnFailure::Rollback {
         return None;
     }
     if rollout.way() != Direction::Forward {
         return match rollout.halted() {
-            Some(cause) if may_continue(rollout, cause) => Some(Stage::Continue),
+            Some(cause) if may_continue(rollout, cause) => Some(PolicyStage::Continue),
             Some(cause) if left_to_operators(rollout, cause).is_err() => None,
             None if !loss_stops_restore(rollout) => None,
             _ => reinstate::is_possible(rollout).then(|| once_idle(rollout, |_| true, Recourse::Reinstate)),
@@ -149,45 +150,47 @@ pub fn stage(rollout: &Rollout) -> Option<Stage> {
     }
     let cause = rollout.halted()?;
     if let Err(reason) = left_to_operators(rollout, cause) {
-        return Some(Stage::Declined(reason.to_owned()));
+        return Some(PolicyStage::Declined(reason.to_owned()));
     }
     let back = going_back(rollout);
     if !rollout.automatic.recovers || !absent::allow(rollout, Direction::Forward) {
         return Some(back);
     }
-    let (failed, cannot_go_back) = (aside::failed_members(rollout), matches!(back, Stage::Declined(_)));
+    let (failed, cannot_go_back) = (aside::failed_members(rollout), matches!(back, PolicyStage::Declined(_)));
     let has_sound_member = rollout.has_sound_member();
     let set_aside = || once_idle(rollout, |step| aside::concerns(step, &failed), Recourse::SetAside);
     Some(match cause {
         HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => back,
         _ if !failed.is_empty() && has_sound_member && aside::leaves_enough(rollout, &failed) => set_aside(),
         _ if failed.is_empty() && has_sound_member && has_let_users_in(rollout) => {
-            Stage::Declined("the new release serves users, and nothing shows that it is bad".to_owned())
+            PolicyStage::Declined("the new release serves users, and nothing shows that it is bad".to_owned())
         }
         _ if !failed.is_empty() && cannot_go_back => set_aside(),
         HaltCause::OutageTooLong { .. } if cannot_go_back && !rollout.is_stopped_by_failure() => {
-            Stage::GoOn(Recourse::Resume)
+            PolicyStage::GoOn(Recourse::Resume)
         }
         _ => back,
     })
 }
 
 /// What a restore or an abort of this halted upgrade needs next.
-pub(super) fn going_back(rollout: &Rollout) -> Stage {
+pub(super) fn going_back(rollout: &Rollout) -> PolicyStage {
     let Automatic { declined, reinstated, .. } = &rollout.automatic;
     let is_now = |halt: &LogTime| matches!(rollout.stop, Some(Stop::Halted { since, .. }) if since == *halt);
     if let Some((_, obstacle)) = declined.as_ref().filter(|(halt, _)| is_now(halt)).or(reinstated.as_ref()) {
-        return Stage::Declined(obstacle.clone());
+        return PolicyStage::Declined(obstacle.clone());
     }
     match rollout.rollback_method() {
-        Method::Abort | Method::SwitchBack => Stage::Turn,
-        Method::Restore => before_restore(rollout).unwrap_or_else(|why| Stage::Declined(why.to_owned())),
+        Method::Abort | Method::SwitchBack => PolicyStage::Turn,
+        Method::Restore => {
+            before_restore(rollout).unwrap_or_else(|why| PolicyStage::Declined(why.to_owned()))
+        }
     }
 }
 
-fn once_idle(rollout: &Rollout, matters: impl Fn(&Step) -> bool, recourse: Recourse) -> Stage {
+fn once_idle(rollout: &Rollout, matters: impl Fn(&Step) -> bool, recourse: Recourse) -> PolicyStage {
     let is_busy = rollout.plan.every_step().any(|step| matters(step) && is_assigned(rollout, step));
-    if is_busy { Stage::Wait } else { Stage::GoOn(recourse) }
+    if is_busy { PolicyStage::Wait } else { PolicyStage::GoOn(recourse) }
 }
 
 /// The member for whose silence alone the upgrade has halted, if it may go on when that ends.
@@ -213,7 +216,7 @@ pub(super) fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<
         HaltCause::StepFailed { step, .. } if rollout.is_cancelled(*step) => {
             Err("an operator has cancelled the step")
         }
-        HaltCause::TwinGroup { .. } | HaltCause::Recovered { .. } | HaltCause::OwedDiffers { .. } => {
+        HaltCause::TwinGroup { .. } | HaltCause::Recovered { .. } | HaltCause::RevertDiffers { .. } => {
             Err("the site may not be in the state that the rollout has recorded")
         }
         HaltCause::StepFailed { .. }
@@ -227,7 +230,7 @@ pub(super) fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<
     }
 }
 
-fn before_restore(rollout: &Rollout) -> Result<Stage, &'static str> {
+fn before_restore(rollout: &Rollout) -> Result<PolicyStage, &'static str> {
     let plan = &rollout.plan;
     if plan.restore.is_empty() {
         return Err("the plan has no steps that restore the backup");
@@ -246,23 +249,23 @@ fn before_restore(rollout: &Rollout) -> Result<Stage, &'static str> {
     if of_kind(ActionKind::CloseGrant).any(has_failed) {
         return Err("the migrating node could not be locked out");
     }
-    if of_kind(ActionKind::OpenDoor).any(has_failed) {
+    if of_kind(ActionKind::Unlock).any(has_failed) {
         return Err("the database may be unlocked, and writes to it cannot be counted");
     }
     if rollout.grants.values().any(|grant| grant.state == GrantState::Open) {
         let ends = !rollout.is_migrating() || cancellable(rollout).next().is_some();
-        return Ok(if ends { Stage::EndMigration } else { Stage::Wait });
+        return Ok(if ends { PolicyStage::EndMigration } else { PolicyStage::Wait });
     }
     let waits = rollout.grants.values().any(|grant| grant.state == GrantState::Closing)
-        || of_kind(ActionKind::OpenDoor).chain(&plan.restore).any(|step| is_assigned(rollout, step))
+        || of_kind(ActionKind::Unlock).chain(&plan.restore).any(|step| is_assigned(rollout, step))
         || rollout.grants.keys().any(|database| may_regrant(rollout, database).is_ok());
     if waits {
-        return Ok(Stage::Wait);
+        return Ok(PolicyStage::Wait);
     }
     let mut restored = plan.targets.databases.keys().filter(|database| !is_unmodified(rollout, database));
     Ok(restored
         .find_map(|database| other_writes::obstacle(rollout, database))
-        .map_or(Stage::Turn, Stage::Declined))
+        .map_or(PolicyStage::Turn, PolicyStage::Declined))
 }
 
 /// It was compared with its backup after the migrating node was locked out. Shared files are restored by the same step, and
@@ -270,12 +273,12 @@ fn before_restore(rollout: &Rollout) -> Result<Stage, &'static str> {
 pub(super) fn is_unmodified(rollout: &Rollout, database: &DatabaseName) -> bool {
     let has_files =
         |step: &Step| matches!(&step.action, Action::CopyFiles(copy) if copy.database == *database);
-    let judged = rollout
+    let schema_found = rollout
         .grants
         .get(database)
         .is_some_and(|g| g.verdict == Some(Verdict::Untouched) && !g.restore_first);
-    judged
-        && rollout.outputs.contains_key(&StepValue::Judge.of(database))
+    schema_found
+        && rollout.outputs.contains_key(&StepValue::SchemaFound.of(database))
         && !rollout.was_opened(database)
         && !rollout.spans_failover(database)
         && !rollout.plan.steps.iter().any(has_files)
@@ -318,7 +321,7 @@ pub(super) fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
 pub fn needs_operator(rollout: &Rollout) -> bool {
     match stage(rollout) {
         None => rollout.halted().is_some() || loss_stops_restore(rollout),
-        Some(Stage::Declined(_)) => {
+        Some(PolicyStage::Declined(_)) => {
             waits_for_agent(rollout).is_none_or(|member| absent::course(rollout, member).is_none())
         }
         Some(_) => false,
@@ -351,7 +354,7 @@ pub fn needs_preview(rollout: &Rollout, facts: &Facts) -> bool {
         Method::Restore => rollout.plan.targets.databases.keys().any(|database| rollout.was_opened(database)),
         Method::SwitchBack => !rollout.switched().is_empty(),
     };
-    could_write && stage(rollout) == Some(Stage::Turn) && missing(rollout, facts).is_none()
+    could_write && stage(rollout) == Some(PolicyStage::Turn) && missing(rollout, facts).is_none()
 }
 
 /// The longest outage, if users have been out for longer. It applies once, and not after an operator has ended a halt.

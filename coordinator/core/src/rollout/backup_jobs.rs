@@ -11,7 +11,7 @@ use super::{
 use crate::{
     ids::{DatabaseName, MemberName, Token},
     plan::{Action, Step, StepValue, action::Leftover, trial::FRESH},
-    spec::{DatabaseSpec, WayBack},
+    spec::{BackupMethod, DatabaseSpec},
     time::LogTime,
 };
 
@@ -111,7 +111,7 @@ fn backup_of<'a>(known: &'a Inventory, database: &DatabaseName, of: &Rollout) ->
 
 /// Whether the rollout may have a copy that the log does not name, as 0.5.0 made them.
 fn hides_copy(rollout: &Rollout, database: &DatabaseName) -> bool {
-    rollout.plan.targets.databases.get(database).is_some_and(|spec| spec.way_back.is_on_server())
+    rollout.plan.targets.databases.get(database).is_some_and(|spec| spec.backup_method.is_on_server())
         && !rollout.outputs.contains_key(&StepValue::BackupCopy.of(database))
 }
 
@@ -154,7 +154,7 @@ fn drop_copies(
     };
     let is_verified = backup_of(known, database, rollout).is_some();
     if member != me
-        || !matches!(spec.way_back, WayBack::Auto | WayBack::Copy)
+        || !matches!(spec.backup_method, BackupMethod::Auto | BackupMethod::Copy)
         || (is_verified && hides_copy(rollout, database))
     {
         return None;

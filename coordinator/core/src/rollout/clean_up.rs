@@ -7,7 +7,7 @@ use super::{
     backup_jobs::DUMPED_FEATURE,
     left::{Inventory, LEFT_FEATURE, Location, Made},
     rollback::Method,
-    state::{Config, Group, State, Status, StepPhase},
+    state::{Config, GroupIdentity, State, Status, StepPhase},
 };
 use crate::{
     cluster::OnUpgraderLoss,
@@ -166,7 +166,7 @@ fn stays(state: &State, known: &Inventory, gone: &[(MemberName, CleanUp)]) -> Ve
 /// Makes the plan, or says why nothing may go. "Nothing to do" is a warning alone. It also drops the failed databases that are `named`.
 pub fn make(
     state: &State,
-    group: &Group,
+    group: &GroupIdentity,
     config: &Config,
     profile: &Profile,
     at: LogTime,
@@ -212,8 +212,9 @@ pub fn make(
         Some((member.clone(), BoundMember { incarnation, version, release: String::new() }))
     });
     // A failed database, and a set that its server or a backup tool keeps, are removed there.
-    let copies =
-        |plan: &Plan, name| plan.targets.databases.get(name).is_some_and(|spec| !spec.way_back.is_dump());
+    let copies = |plan: &Plan, name| {
+        plan.targets.databases.get(name).is_some_and(|spec| !spec.backup_method.is_dump())
+    };
     let copied = |name| known.is_complete || state.history.iter().any(|rollout| copies(&rollout.plan, name));
     let copied = config.spec.databases.iter().filter(|(name, _)| copied(*name));
     let copied = copied.map(|(name, database)| (name.clone(), database.clone())).collect();
@@ -294,9 +295,9 @@ fn step(id: StepId, member: MemberName, gone: CleanUp) -> Step {
         serial: None,
         grant: None,
         irreversible: false,
-        owes: None,
+        makes_change: None,
         settles: None,
-        while_owed: None,
+        while_changed: None,
         ends_stay: false,
         deadline,
         estimate,

@@ -1,7 +1,7 @@
 //! The words with which the terminal, notices and the console end: the cause, what became of the data, and whether users are served.
 
 use super::{
-    automatic::{self, Stage},
+    automatic::{self, PolicyStage},
     command::{HaltCause, Verdict},
     excluded::about,
     exempt,
@@ -37,7 +37,9 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
         (Status::Halted { cause: failure, .. }, _) => {
             let what = if rollout.way() == crate::plan::Direction::Forward { "rollout" } else { "rollback" };
             let declined = match automatic::stage(rollout) {
-                Some(Stage::Declined(reason)) => format!(" No automatic rollback: {}.", public(&reason)),
+                Some(PolicyStage::Declined(reason)) => {
+                    format!(" No automatic rollback: {}.", public(&reason))
+                }
                 _ => String::new(),
             };
             format!("The {what} has HALTED. Cause: {}.{declined}", cause(rollout, &failure))
@@ -64,7 +66,7 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
 }
 
 /// How to bring back a member that the rollout has excluded by itself.
-pub fn way_back_in(rollout: &Rollout, member: &MemberName) -> String {
+pub fn rollback_in(rollout: &Rollout, member: &MemberName) -> String {
     let plan = &rollout.plan;
     let version = if rollout.way() == crate::plan::Direction::Forward { &plan.to } else { &plan.from };
     let switches =
@@ -141,7 +143,7 @@ fn restored(rollout: &Rollout) -> String {
         databases.any(|name| matches!(rollout.other_writes(name), Some(OtherWrites::Unknown(_))));
     // Only an automatic rollback counts what workers wrote before any user was admitted.
     let was_counted =
-        rollout.automatic.cause.is_some() || !rollout.has_tried(ActionKind::OpenDoor) || rollout.has_served();
+        rollout.automatic.cause.is_some() || !rollout.has_tried(ActionKind::Unlock) || rollout.has_served();
     let lost = match (loss(rollout), exempt::discarded(rollout).join(", ")) {
         (Loss::Rows(0), _) if is_unknown || !was_counted => "no write is known to be lost".to_owned(),
         (Loss::Rows(0), tables) if tables.is_empty() => "no write was lost".to_owned(),

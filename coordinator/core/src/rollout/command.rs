@@ -9,7 +9,7 @@ use crate::{
         Attempt, BalancerName, ClusterId, ClusterName, CredentialId, DatabaseName, Digest, Generation,
         Incarnation, LogIndex, MemberName, NodeId, PlanHash, RequestId, RolloutId, StepId, Token,
     },
-    plan::{ActionKind, OwedKey, Plan, SharedTarget, trial::Trial},
+    plan::{ActionKind, ChangeKey, Plan, SharedTarget, trial::Trial},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -122,7 +122,8 @@ pub enum Command {
         member: MemberName,
     },
     /// An agent is about to change a setting and has captured its value.
-    OwedIntent {
+    #[serde(rename = "OwedIntent")]
+    RecordChange {
         /// The attempt.
         attempt: AttemptRef,
         /// The present value.
@@ -160,9 +161,10 @@ pub enum Command {
         step: StepId,
     },
     /// A person answers for something that stays owed.
-    AcceptOwed {
+    #[serde(rename = "AcceptOwed")]
+    AcceptChange {
         /// What.
-        key: OwedKey,
+        key: ChangeKey,
         /// Why.
         reason: String,
     },

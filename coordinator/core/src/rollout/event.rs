@@ -3,7 +3,7 @@
 use super::loss::UNCOUNTED;
 pub use crate::stored::v1::EventKind;
 use crate::{
-    plan::OwedKey,
+    plan::ChangeKey,
     stored::v1::joined,
     wording::{change, step_title},
 };
@@ -99,7 +99,7 @@ impl fmt::Display for EventKind {
     }
 }
 
-fn left_for(by: &str, changes: &[OwedKey]) -> String {
+fn left_for(by: &str, changes: &[ChangeKey]) -> String {
     list(&format!("; left for {by} to revert: "), &joined(changes, " "))
 }
 

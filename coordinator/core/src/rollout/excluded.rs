@@ -1,6 +1,6 @@
 //! Who is left out, by whose name and why: members that cannot come back, and addresses whose sessions may be ended.
 
-use super::state::{Opening, OwedState, Rollout};
+use super::state::{Opening, RevertState, Rollout};
 use crate::{
     cluster::ClientAddress,
     ids::{BalancerName, MemberName},
@@ -42,8 +42,8 @@ impl Exclusion {
     }
 
     /// What becomes of a setting that was taken from a member that is left out.
-    pub(super) fn accepts(&self) -> OwedState {
-        OwedState::Accepted { by: self.by.clone(), reason: self.reason.clone() }
+    pub(super) fn accepts(&self) -> RevertState {
+        RevertState::Accepted { by: self.by.clone(), reason: self.reason.clone() }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::plan::{Action, Step, StepValue};
 pub const EXEMPT_TABLES: &str = "writes.exempt";
 
 pub(super) fn input(rollout: &Rollout, step: &Step) -> Option<(String, String)> {
-    let Action::OpenDoor(unlock) = &step.action else { return None };
+    let Action::Unlock(unlock) = &step.action else { return None };
     let tables = rollout.plan.policy.exempt_tables.get(&unlock.database)?;
     let is_upgrade = rollout.way_of(step.id) == crate::plan::Direction::Forward;
     Some((EXEMPT_TABLES.to_owned(), serde_json::to_string(tables).ok().filter(|_| is_upgrade)?))

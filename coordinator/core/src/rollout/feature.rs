@@ -46,10 +46,9 @@ impl Command {
                 6
             }
             Command::SetCluster { spec, .. }
-                if spec
-                    .databases
-                    .values()
-                    .any(|d| !d.way_back.is_dump() || d.jobs.is_some() || !d.access.holders.is_empty()) =>
+                if spec.databases.values().any(|d| {
+                    !d.backup_method.is_dump() || d.jobs.is_some() || !d.access.migration_accounts.is_empty()
+                }) =>
             {
                 4
             }

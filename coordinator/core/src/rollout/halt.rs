@@ -3,7 +3,7 @@
 use super::word::Word;
 use crate::{
     ids::{DatabaseName, Generation, MemberName, StepId},
-    plan::OwedKey,
+    plan::ChangeKey,
     wording,
 };
 use serde::{Deserialize, Serialize};
@@ -41,9 +41,10 @@ pub enum HaltCause {
         step: StepId,
     },
     /// A setting was given back, but reads differently.
-    OwedDiffers {
+    #[serde(rename = "OwedDiffers")]
+    RevertDiffers {
         /// Which.
-        key: OwedKey,
+        key: ChangeKey,
     },
     /// The group was recovered; a person looks before it goes on.
     Recovered {
@@ -89,7 +90,7 @@ impl HaltCause {
             HaltCause::MemberLost { .. } => Word::MemberLost,
             HaltCause::UpgraderLost { .. } => Word::UpgraderLost,
             HaltCause::NoAnswer { .. } => Word::NoAnswer,
-            HaltCause::OwedDiffers { .. } => Word::OwedDiffers,
+            HaltCause::RevertDiffers { .. } => Word::RevertDiffers,
             HaltCause::Recovered { .. } => Word::Recovered,
             HaltCause::TwinGroup { .. } => Word::TwinGroup,
             HaltCause::MemberFailed { .. } => Word::MemberFailed,
@@ -120,7 +121,7 @@ impl fmt::Display for HaltCause {
             HaltCause::OutageTooLong { limit } => write!(f, "the outage has lasted longer than {limit}"),
             HaltCause::ErrorsRose { text } => write!(f, "users get more errors: {text}"),
             HaltCause::BackInService { text } => write!(f, "{text}; the new release was put back in service"),
-            HaltCause::OwedDiffers { key } => {
+            HaltCause::RevertDiffers { key } => {
                 write!(f, "{} was reverted, but does not have its original value", wording::change(&key.0))
             }
             HaltCause::Recovered { generation } => write!(

@@ -1,7 +1,7 @@
 //! Whether a member's health URL or NLB host should be drained. Its agent reads that from the log, so it takes no commands from the
 //! network.
 
-use super::{Rollout, State, StepPhase, state::OwedState};
+use super::{Rollout, State, StepPhase, state::RevertState};
 use crate::{
     ids::{BalancerName, MemberName, Token},
     plan::{Action, Step},
@@ -33,11 +33,18 @@ fn order(rollout: &Rollout, step: &Step) -> Option<(Token, bool)> {
         StepPhase::Pending | StepPhase::NotNeeded => return None,
     };
     if matches!(step.action, Action::Admit(_)) {
-        let owed = step.settles.as_ref().and_then(|key| rollout.owed.get(key));
-        return Some((token, owed.is_some_and(|owed| (done || owed.state.is_open()) && owed.was_out())));
+        let change = step.settles.as_ref().and_then(|key| rollout.temporary_changes.get(key));
+        return Some((
+            token,
+            change.is_some_and(|change| (done || change.state.is_open()) && change.was_out()),
+        ));
     }
     // Not before the executor has checked the capacity floor and committed the old state.
-    let committed =
-        |key| rollout.owed.get(key).is_some_and(|owed| !matches!(owed.state, OwedState::Restored { .. }));
-    (done || step.owes.as_ref().is_none_or(committed)).then_some((token, true))
+    let committed = |key| {
+        rollout
+            .temporary_changes
+            .get(key)
+            .is_some_and(|change| !matches!(change.state, RevertState::Restored { .. }))
+    };
+    (done || step.makes_change.as_ref().is_none_or(committed)).then_some((token, true))
 }

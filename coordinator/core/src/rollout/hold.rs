@@ -1,9 +1,9 @@
 //! Holding requests during an outage. A hold is part of a balancer's maintenance steps, and is reverted with them.
 
-use super::{Rollout, StepPhase, state::Owed};
+use super::{Rollout, StepPhase, state::TemporaryChange};
 use crate::{
     ids::{BalancerName, MemberName, StepId, Token},
-    plan::{Action, ActionKind, OwedKey, Step, Target},
+    plan::{Action, ActionKind, ChangeKey, Step, Target},
     spec::BalancerSpec,
     step::SharedTarget,
     time::Millis,
@@ -41,11 +41,11 @@ pub struct OpenHold {
 }
 
 impl Rollout {
-    fn hold_at(&self, balancer: &BalancerName) -> Option<(String, &Owed)> {
+    fn hold_at(&self, balancer: &BalancerName) -> Option<(String, &TemporaryChange)> {
         self.plan.targets.balancers.get(balancer)?.hold?;
-        let key = OwedKey(Target::Maintenance(balancer.clone()).to_string());
-        let owed = self.owed.get(&key).filter(|owed| owed.state.is_open())?;
-        Some((format!("{}-{}", self.id.0, owed.since.0), owed))
+        let key = ChangeKey(Target::Maintenance(balancer.clone()).to_string());
+        let change = self.temporary_changes.get(&key).filter(|change| change.state.is_open())?;
+        Some((format!("{}-{}", self.id.0, change.since.0), change))
     }
 
     /// Whether a balancer makes requests wait while no member serves.
@@ -63,7 +63,11 @@ impl Rollout {
     pub(crate) fn served_until(&self) -> Option<StepId> {
         let ahead = self.plan.last_ahead()?;
         let serves = |step: &Step| {
-            let was_out = step.owes.as_ref().and_then(|key| self.owed.get(key)).is_some_and(Owed::was_out);
+            let was_out = step
+                .makes_change
+                .as_ref()
+                .and_then(|key| self.temporary_changes.get(key))
+                .is_some_and(TemporaryChange::was_out);
             matches!(&step.action, Action::Drain(at) if !was_out && !self.excluded.has(&at.member))
         };
         self.plan.steps.iter().filter(|step| step.id > ahead && !step.ends_stay).any(serves).then_some(ahead)
@@ -73,7 +77,7 @@ impl Rollout {
     pub fn holds_for(&self, me: &MemberName) -> Vec<OpenHold> {
         let hold = |(target, agents): &(SharedTarget, Vec<MemberName>)| {
             let SharedTarget::Balancer(balancer) = target else { return None };
-            let (id, owed) = self.hold_at(balancer).filter(|_| agents.contains(me))?;
+            let (id, change) = self.hold_at(balancer).filter(|_| agents.contains(me))?;
             let last = |kind: ActionKind| {
                 let target = Target::Maintenance(balancer.clone());
                 let steps =
@@ -94,7 +98,7 @@ impl Rollout {
                 id,
                 round,
                 in_force: is_on && last(ActionKind::MaintenanceOff).is_none_or(|(off, _)| off < round),
-                captured: owed.captured.clone(),
+                captured: change.captured.clone(),
                 halted: super::automatic::needs_operator(self),
                 per_request: !self.plan.policy.on_failure.is_halt(),
                 goes_on: self.goes_on(),

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// Kinds of command, for tables, metrics and audit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::VariantArray)]
-#[allow(missing_docs, reason = "each is described at the variant of Command with the same name")]
 pub enum CommandKind {
     Init,
     Enrol,
@@ -17,14 +16,16 @@ pub enum CommandKind {
     SetExecutor,
     Elect,
     Assign,
-    OwedIntent,
+    #[serde(rename = "OwedIntent")]
+    RecordChange,
     ReportBlocked,
     Outcome,
     Pause,
     Resume,
     Abort,
     Retry,
-    AcceptOwed,
+    #[serde(rename = "AcceptOwed")]
+    AcceptChange,
     Halt,
     Finish,
     Takeover,
@@ -79,14 +80,14 @@ impl Command {
             Command::SetExecutor { .. } => CommandKind::SetExecutor,
             Command::Elect { .. } => CommandKind::Elect,
             Command::Assign { .. } => CommandKind::Assign,
-            Command::OwedIntent { .. } => CommandKind::OwedIntent,
+            Command::RecordChange { .. } => CommandKind::RecordChange,
             Command::ReportBlocked { .. } => CommandKind::ReportBlocked,
             Command::Outcome { .. } => CommandKind::Outcome,
             Command::Pause { .. } => CommandKind::Pause,
             Command::Resume => CommandKind::Resume,
             Command::Abort { .. } => CommandKind::Abort,
             Command::Retry { .. } => CommandKind::Retry,
-            Command::AcceptOwed { .. } => CommandKind::AcceptOwed,
+            Command::AcceptChange { .. } => CommandKind::AcceptChange,
             Command::Halt { .. } => CommandKind::Halt,
             Command::Finish { .. } => CommandKind::Finish,
             Command::Takeover { .. } => CommandKind::Takeover,

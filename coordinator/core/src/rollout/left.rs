@@ -260,7 +260,7 @@ fn backups_of<'a>(rollout: &'a Rollout, backup: &DatabaseAction) -> Option<&'a s
 fn may_hold_writes(rollout: &Rollout, database: &DatabaseName) -> bool {
     // A failover can lift the lockout, and the restore clears the record of that.
     let failed_over = rollout.databases.get(database).is_some_and(|history| history.failover.is_some());
-    let mut unlocks = rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::OpenDoor);
+    let mut unlocks = rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::Unlock);
     let none_counted = rollout.outputs.get(&StepValue::Loss.of(database)).is_some_and(|rows| rows == "0");
     failed_over
         || rollout.other_writes(database).is_some_and(|writes| writes != OtherWrites::None)

@@ -132,15 +132,15 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(cause) = failed.or_else(|| super::responses::failure(rollout, facts)) {
         return vec![Command::Halt { rollout: rollout.id, cause }];
     }
-    let is_judged = || {
+    let is_checked = || {
         !(rechecks && health::unconfirmed(rollout, facts).is_some())
             && super::responses::watching(rollout, facts).is_none()
     };
-    if rollout.goes_on() && may_finish(rollout).is_ok() && is_judged() {
+    if rollout.goes_on() && may_finish(rollout).is_ok() && is_checked() {
         let halt = super::reinstate::halt(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause });
         return vec![halt.unwrap_or(Command::Finish { rollout: rollout.id })];
     }
-    if let Some(cause) = member_aside(rollout).filter(|_| is_judged()) {
+    if let Some(cause) = member_aside(rollout).filter(|_| is_checked()) {
         return vec![Command::Halt { rollout: rollout.id, cause }];
     }
     let mut commands: Vec<Command> = Vec::new();
@@ -239,7 +239,7 @@ fn lost(rollout: &Rollout, facts: &Facts) -> Option<Command> {
         let said = blocked.as_ref().filter(|report| report.is_missed());
         let since = facts.assigned.get(&(*id, record.attempt)).copied().unwrap_or(facts.now);
         let cause = if !facts.is_alive(member, rollout)
-            && !matches!(step.who, Who::Holder(_))
+            && !matches!(step.who, Who::MigratingNode(_))
             && !step.action.reboots()
         {
             HaltCause::MemberLost { member: member.clone(), step: *id }

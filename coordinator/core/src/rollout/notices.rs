@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Something is owed for long after this many milliseconds: longer than the outage of any usual rollout.
-pub const OWED_OLD_MS: u64 = 3_600_000;
+pub const CHANGE_OLD_MS: u64 = 3_600_000;
 
 /// After a halt the rollout often finds out by itself who has to do what: it shuts a lost upgrader out and judges the
 /// database. Only if that takes longer than this many milliseconds people are told before it is known.
@@ -199,7 +199,7 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     let shown = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref));
     all.extend(shown.into_iter().flat_map(|rollout| recourses(state, rollout, now)));
     let Some(rollout) = &state.rollout else { return all };
-    all.extend(owed_long(rollout, now));
+    all.extend(long_unreverted(rollout, now));
     let waits = why(state, facts);
     let outage = waits.iter().find(|why| Word::is_long_outage(&why.code));
     all.extend(
@@ -347,7 +347,7 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
         let since = state.excluded.get(member).filter(|known| now.0.saturating_sub(known.at.0) < NEWS_MS)?.at;
         let text = format!("{member} does not answer, and the rollout continues without it");
         let wait =
-            Wait::for_person(Word::Excluded, text, [manual(super::closing::way_back_in(rollout, member))]);
+            Wait::for_person(Word::Excluded, text, [manual(super::closing::rollback_in(rollout, member))]);
         Some(notice(
             rollout,
             NoticeKind::Halt,
@@ -374,17 +374,22 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
 }
 
 /// One notice for all that is owed for long, named after the oldest.
-fn owed_long(rollout: &Rollout, now: LogTime) -> Option<Notice> {
-    let old = rollout.owed_open().filter(|(_, owed)| now.0.saturating_sub(owed.since.0) >= OWED_OLD_MS);
-    let old: Vec<_> = old.map(|(key, owed)| (owed.since, key)).collect();
+fn long_unreverted(rollout: &Rollout, now: LogTime) -> Option<Notice> {
+    let old = rollout
+        .changes_to_revert()
+        .filter(|(_, change)| now.0.saturating_sub(change.since.0) >= CHANGE_OLD_MS);
+    let old: Vec<_> = old.map(|(key, change)| (change.since, key)).collect();
     let (since, _) = old.iter().min()?;
     let keys: Vec<&str> = old.iter().map(|(_, key)| key.0.as_str()).collect();
     let changes: Vec<String> = keys.iter().map(|key| crate::wording::change(key)).collect();
     let text = format!("temporary changes not reverted for more than an hour: {}", changes.join(", "));
-    let wait =
-        Wait::for_person(Word::StillOwed, text, [manual("lockkeeper status --why shows how to revert them")]);
+    let wait = Wait::for_person(
+        Word::NotReverted,
+        text,
+        [manual("lockkeeper status --why shows how to revert them")],
+    );
     let why = Why::new(keys.first().copied().unwrap_or_default().to_owned(), *since, wait);
-    Some(notice(rollout, NoticeKind::OwedAge, &since.0.to_string(), &why))
+    Some(notice(rollout, NoticeKind::ChangeAge, &since.0.to_string(), &why))
 }
 
 /// A subject as part of an id: `step 4 (drain front/n1)` is `step-4-drain-front-n1`.

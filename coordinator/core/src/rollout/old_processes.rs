@@ -17,7 +17,10 @@ const WAIT: Millis = Millis::from_secs(600);
 
 fn are_awaited(rollout: &Rollout, step: &Step) -> bool {
     matches!(step.action, Action::SwitchRelease(_))
-        && rollout.owed.iter().any(|(key, owed)| key.0.ends_with("/door") && owed.state.is_open())
+        && rollout
+            .temporary_changes
+            .iter()
+            .any(|(key, change)| key.0.ends_with("/door") && change.state.is_open())
 }
 
 pub(super) fn input(rollout: &Rollout, step: &Step) -> Option<(String, String)> {
@@ -38,7 +41,7 @@ pub fn ended_after(inputs: &BTreeMap<String, String>) -> Option<Millis> {
 
 /// What the kernel tells of a process.
 #[derive(Debug, Clone, Default)]
-pub struct Seen {
+pub struct ProcessFacts {
     /// Its program.
     pub program: String,
     /// The files that it has mapped as code.
@@ -49,7 +52,7 @@ pub struct Seen {
     pub directory: String,
 }
 
-impl Seen {
+impl ProcessFacts {
     /// The path by which it runs code of a release, if it does. A person's shell, pager or editor that is merely in the release's
     /// directory, or has one of its files open, does not.
     pub fn code_in(&self, is_of_release: impl Fn(&str) -> bool) -> Option<&str> {
@@ -84,7 +87,8 @@ mod tests {
             ("/usr/bin/shred /opt/shop/key", "/", false),
         ] {
             let argv: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            let seen = Seen { program: argv[0].clone(), argv, directory: directory.into(), mapped: vec![] };
+            let seen =
+                ProcessFacts { program: argv[0].clone(), argv, directory: directory.into(), mapped: vec![] };
             assert_eq!(seen.code_in(|path| path.starts_with("/opt/shop/")).is_some(), runs, "{line}");
         }
     }

@@ -5,7 +5,7 @@
 
 use super::state::{Course, Rollout, State, StepPhase};
 use crate::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     ids::DatabaseName,
     plan::{ActionKind, Plan, Step, StepValue, Target},
 };
@@ -82,7 +82,7 @@ impl Rollout {
 
 /// Why the database must not be restored unasked. A write that was missed survives in the failed database, if that is kept.
 pub(super) fn obstacle(rollout: &Rollout, database: &DatabaseName) -> Option<String> {
-    let overwrites = rollout.plan.targets.databases.get(database)?.way_back == WayBack::Snapshot;
+    let overwrites = rollout.plan.targets.databases.get(database)?.backup_method == BackupMethod::Snapshot;
     match rollout.other_writes(database)? {
         OtherWrites::Seen(what) => {
             Some(format!("a restore of database {database} could lose writes: {what}"))
@@ -121,7 +121,7 @@ fn runs_commands(plan: &Plan) -> bool {
         let kind = step.action.kind();
         kind == ActionKind::Run || (kind.is_about_setting() && matches!(step.target, Target::Database(_)))
     };
-    let is_locked = |step: &&Step| step.action.kind() != ActionKind::OpenDoor;
+    let is_locked = |step: &&Step| step.action.kind() != ActionKind::Unlock;
     let migrated = plan.steps.iter().skip_while(|step| step.action.kind() != ActionKind::CloseGrant);
     migrated.take_while(is_locked).chain(plan.restore.iter().take_while(is_locked)).any(is_command)
 }

@@ -5,20 +5,24 @@ use super::{
     automatic::{needs_operator, outage_began},
     next::Facts,
     rules::{Wait, remedy},
-    state::{Owed, Rollout, StepPhase},
+    state::{Rollout, StepPhase, TemporaryChange},
     why::{Owner, Why},
     word::Word,
 };
 use crate::{
-    plan::{self, ActionKind, Direction, OwedKey, Step, auto::allowance},
+    plan::{self, ActionKind, ChangeKey, Direction, Step, auto::allowance},
     time::{LogTime, Millis, span},
 };
 
 /// Since when no member has served, and whether that is a rollback's own outage. None while one serves.
 fn users_out(rollout: &Rollout) -> Option<(LogTime, bool)> {
     let plan = &rollout.plan;
-    let stays_out =
-        |step: &Step| rollout.owed.get(&OwedKey(step.target.to_string())).is_some_and(Owed::was_out);
+    let stays_out = |step: &Step| {
+        rollout
+            .temporary_changes
+            .get(&ChangeKey(step.target.to_string()))
+            .is_some_and(TemporaryChange::was_out)
+    };
     // Without a balancer, users reach a member as soon as it runs.
     let entry = if plan.targets.balancers.is_empty() { ActionKind::StartService } else { ActionKind::Admit };
     let lets_in = |step: &Step| step.action.kind() == entry && rollout.is_done(step.id) && !stays_out(step);

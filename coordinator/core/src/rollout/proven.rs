@@ -31,7 +31,7 @@ pub fn proven(state: &State) -> Option<Proven> {
     }
     for step in &last.plan.steps {
         if let Action::UpgradeDatabase(upgrade) = &step.action {
-            let read = [StepValue::CatalogMigrated, StepValue::Judge]
+            let read = [StepValue::CatalogMigrated, StepValue::SchemaFound]
                 .iter()
                 .find_map(|value| last.outputs.get(&value.of(&upgrade.database)));
             let after = read.filter(|_| upgrade.schema.after.is_empty()).unwrap_or(&upgrade.schema.after);

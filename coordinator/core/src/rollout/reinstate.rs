@@ -15,9 +15,9 @@ use crate::{
 
 /// Whether the rollback has done nothing but what the steps of the upgrade take back.
 pub(super) fn is_possible(rollout: &Rollout) -> bool {
-    use ActionKind::{ChangeSetting, Drain, MaintenanceOn, ProveNoWriters, ShutDoor, StopService};
+    use ActionKind::{ChangeSetting, Drain, LockOut, MaintenanceOn, ProveNoWriters, StopService};
     let is_reversible = |step: &Step| match step.action.kind() {
-        MaintenanceOn | Drain | StopService | ChangeSetting | ProveNoWriters | ShutDoor => true,
+        MaintenanceOn | Drain | StopService | ChangeSetting | ProveNoWriters | LockOut => true,
         _ => !rollout.is_tried(step.id),
     };
     let has_run = rollout

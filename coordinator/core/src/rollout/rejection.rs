@@ -5,7 +5,7 @@
 use super::Cause;
 use crate::{
     ids::{Attempt, BalancerName, DatabaseName, MemberName, RolloutId, StepId, Token},
-    plan::{OwedKey, SharedTarget},
+    plan::{ChangeKey, SharedTarget},
     wording::change,
 };
 use serde::{Deserialize, Serialize};
@@ -56,9 +56,11 @@ pub enum Rejection {
     )]
     RestoreNeeded,
     #[error("{} has not been reverted yet", change(&_0.0))]
-    StillOwed(OwedKey),
+    #[serde(rename = "StillOwed")]
+    NotReverted(ChangeKey),
     #[error("{0} is not a temporary change that waits to be reverted")]
-    NotOwed(OwedKey),
+    #[serde(rename = "NotOwed")]
+    NothingToRevert(ChangeKey),
     #[error("step {0} has not finished")]
     Unsettled(StepId),
     #[error("step {0} failed: use lockkeeper retry {0}")]
@@ -161,8 +163,8 @@ impl Rejection {
             Rejection::NoGrant => "LK3017",
             Rejection::ExecutorBusy { .. } => "LK3018",
             Rejection::RestoreNeeded => "LK3019",
-            Rejection::StillOwed(_) => "LK3020",
-            Rejection::NotOwed(_) => "LK3021",
+            Rejection::NotReverted(_) => "LK3020",
+            Rejection::NothingToRevert(_) => "LK3021",
             Rejection::Unsettled(_) => "LK3022",
             Rejection::FailedStep(_) => "LK3023",
             Rejection::UnknownMember(_) => "LK3024",

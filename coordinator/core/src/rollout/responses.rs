@@ -98,7 +98,7 @@ const fn is_stuck(after: Responses) -> bool {
 }
 
 /// What the responses say, `watched` after the last admission.
-pub fn judge(before: Responses, after: Responses, watched: Millis) -> ErrorRate {
+pub fn error_rate(before: Responses, after: Responses, watched: Millis) -> ErrorRate {
     let are_refused = has_risen(before, after, |responses| responses.refused);
     let refusals_fail = match after.denied {
         Some(_) => has_risen(before, after, |responses| responses.denied.unwrap_or(responses.refused)),
@@ -213,7 +213,7 @@ pub fn analyse(rollout: &Rollout, counts: &Counts, now: LogTime) -> Option<Analy
     servers.iter().find_map(|(at, _)| after(at))?;
     let (before, watched) = (before(rollout), since_admission(rollout, now));
     let analysis =
-        |member, after| Analysis { error_rate: judge(before, after, watched), member, before, after };
+        |member, after| Analysis { error_rate: error_rate(before, after, watched), member, before, after };
     let own = servers.iter().filter(|(_, own)| *own);
     let mut members = own.filter_map(|(at, _)| Some(analysis(Some(at.member.clone()), after(at)?)));
     let risen = members.find(|member| member.error_rate == ErrorRate::Risen);

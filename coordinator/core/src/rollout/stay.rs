@@ -5,11 +5,11 @@
 
 use super::{
     excluded::about,
-    state::{Owed, Rollout, StepPhase},
+    state::{Rollout, StepPhase, TemporaryChange},
 };
 use crate::{
     ids::{MemberName, StepId},
-    plan::{ActionKind, OwedKey, Step, StepValue, Target},
+    plan::{ActionKind, ChangeKey, Step, StepValue, Target},
 };
 
 impl Rollout {
@@ -72,8 +72,10 @@ impl Rollout {
     pub(super) fn floor_after_stay(&self, drain: &Step) -> Option<u32> {
         let Target::Balancer(balancer, member) = &drain.target else { return None };
         let comes = |other: &MemberName| {
-            let key = OwedKey(Target::Balancer(balancer.clone(), other.clone()).to_string());
-            other != member && !self.excluded.has(other) && !self.owed.get(&key).is_some_and(Owed::was_out)
+            let key = ChangeKey(Target::Balancer(balancer.clone(), other.clone()).to_string());
+            other != member
+                && !self.excluded.has(other)
+                && !self.temporary_changes.get(&key).is_some_and(TemporaryChange::was_out)
         };
         self.plan.targets.balancers.get(balancer)?.servers.keys().any(comes).then_some(1)
     }

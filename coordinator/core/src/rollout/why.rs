@@ -6,7 +6,7 @@ use super::{
     next::Facts,
     outlook::{Outlook, outlook},
     rollback::ROLLBACK_FEATURE,
-    rules::{Wait, owed, remedy, stopped, under_way},
+    rules::{Wait, remedy, stopped, temporary_changes, under_way},
     state::{Decision, Rollout, State, Status, StepPhase},
     word::Word,
 };
@@ -100,7 +100,7 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     if rollout.goes_on() && rollout.way_steps().iter().all(|step| rollout.is_behind(step.id)) {
         all.extend(super::responses::watching(rollout, facts).map(|wait| whole((since(rollout), wait))));
     }
-    all.extend(owed::waits(rollout));
+    all.extend(temporary_changes::waits(rollout));
 
     // An agent of 0.2.0 knows neither `logs` nor `cancel`, and `rollback` only in part.
     let current = state.floor() >= ROLLBACK_FEATURE;

@@ -43,7 +43,7 @@ words! {
     /// An assignment is past its hard deadline and its agent says nothing.
     NoAnswer = "no-answer";
     /// A setting was given back, but reads differently.
-    OwedDiffers = "owed-differs";
+    RevertDiffers = "owed-differs";
     /// The rollout as a whole stands still until a person decides.
     Halted = "halted";
     /// A person stopped it at a step boundary.
@@ -77,7 +77,7 @@ words! {
     /// A restore would give up rows that nobody accepted to lose.
     LossNotAccepted = "loss-not-accepted";
     /// All is done that may be done, and what was taken is not given back.
-    StillOwed = "still-owed";
+    NotReverted = "still-owed";
     /// Another migration tool holds a lock in a target database.
     ForeignLock = "foreign-lock";
     /// A machine's clock is off.

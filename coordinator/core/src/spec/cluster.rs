@@ -187,7 +187,8 @@ pub struct DatabaseSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<DatabaseTls>,
     /// How everybody but the grant's holder is kept out.
-    pub door: Door,
+    #[serde(rename = "door")]
+    pub lockout: LockoutMethod,
     /// PostgreSQL: the role that owns the objects; the minted login acts as it. Empty: the database's owner. MariaDB: a role
     /// that the minted login gets beside all privileges on the database. SQL Server: the role in the database that it gets;
     /// empty: `db_owner`.
@@ -200,8 +201,8 @@ pub struct DatabaseSpec {
     /// Where backup sets are kept, on the executor's host.
     pub backups: String,
     /// What a set is.
-    #[serde(default, skip_serializing_if = "WayBack::is_dump")]
-    pub way_back: WayBack,
+    #[serde(rename = "way_back", default, skip_serializing_if = "BackupMethod::is_dump")]
+    pub backup_method: BackupMethod,
     /// PostgreSQL: tables that are dumped and restored at once; absent: a dump is one file, made by one session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<u32>,
@@ -255,8 +256,8 @@ pub struct Access {
     pub client_image: String,
     /// SQL Server: for each member the account of Windows that is enabled for its grant, in place of a minted login. No two
     /// members have the same, so that one who lost its grant cannot come back under another's.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub holders: BTreeMap<MemberName, String>,
+    #[serde(rename = "holders", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub migration_accounts: BTreeMap<MemberName, String>,
     /// Who accepts that the migration runs as sysadmin or as [`Access::superuser`], and why; empty: it does not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub accept_sysadmin: String,
@@ -283,7 +284,7 @@ impl Access {
 /// What a database is brought back by.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum WayBack {
+pub enum BackupMethod {
     /// A dump on the executor's host, proven by a restore.
     #[default]
     Dump,
@@ -305,22 +306,22 @@ pub enum WayBack {
     },
 }
 
-impl WayBack {
+impl BackupMethod {
     /// Whether a set is whole in its directory, and is taken as a trial takes it.
     pub fn is_dump(&self) -> bool {
-        *self == WayBack::Dump
+        *self == BackupMethod::Dump
     }
 
     /// Whether a set is lost with the server's disk.
     pub const fn is_on_server(&self) -> bool {
-        matches!(self, WayBack::Copy | WayBack::Tablespaces { .. })
+        matches!(self, BackupMethod::Copy | BackupMethod::Tablespaces { .. })
     }
 }
 
 /// Known doors: how every login but that of the upgrade is kept out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Door {
+pub enum LockoutMethod {
     /// A login minted per grant, every other login disabled, sessions killed.
     Login,
     /// SQLite: each grant gets a file of its own, the earlier one is renamed.

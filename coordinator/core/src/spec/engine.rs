@@ -1,6 +1,6 @@
 //! The database engines, and what Lockkeeper can do with each. Readers, planner and rules ask here and keep no list of their own.
 
-use super::Door;
+use super::LockoutMethod;
 use serde::{Deserialize, Serialize};
 
 /// A PostgreSQL role without privileges. If it exists, temporary logins are its members, so that `pg_hba.conf` can admit them alone.
@@ -35,16 +35,16 @@ pub enum Instances {
 
 /// A value of `way_back`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BackupMethod {
-    /// See [`super::WayBack::Dump`].
+pub enum BackupMethodKind {
+    /// See [`super::BackupMethod::Dump`].
     Dump,
-    /// See [`super::WayBack::Copy`].
+    /// See [`super::BackupMethod::Copy`].
     Copy,
-    /// See [`super::WayBack::Program`].
+    /// See [`super::BackupMethod::Program`].
     Program,
-    /// See [`super::WayBack::Snapshot`].
+    /// See [`super::BackupMethod::Snapshot`].
     Snapshot,
-    /// See [`super::WayBack::Auto`].
+    /// See [`super::BackupMethod::Auto`].
     Auto,
 }
 
@@ -58,9 +58,9 @@ pub struct Capabilities {
     /// Where it is.
     pub instances: Instances,
     /// How clients are locked out.
-    pub lockout: Door,
+    pub lockout: LockoutMethod,
     /// What `way_back` may say; empty if there is no choice.
-    pub backup_methods: &'static [(&'static str, BackupMethod)],
+    pub backup_methods: &'static [(&'static str, BackupMethodKind)],
     /// Whether backups lie on the executor's host, where a clean-up can remove them.
     pub backups_on_executor: bool,
     /// Whether a clean-up can drop the database that a restore has put aside.
@@ -105,12 +105,12 @@ const POSTGRES: Capabilities = Capabilities {
     key: "postgres",
     title: "PostgreSQL",
     instances: Instances::Servers,
-    lockout: Door::Login,
+    lockout: LockoutMethod::Login,
     backup_methods: &[
-        ("auto", BackupMethod::Auto),
-        ("dump", BackupMethod::Dump),
-        ("copy", BackupMethod::Copy),
-        ("program", BackupMethod::Program),
+        ("auto", BackupMethodKind::Auto),
+        ("dump", BackupMethodKind::Dump),
+        ("copy", BackupMethodKind::Copy),
+        ("program", BackupMethodKind::Program),
     ],
     backups_on_executor: true,
     drops_failed_database: true,
@@ -137,8 +137,8 @@ const MARIADB: Capabilities = Capabilities {
     key: "mariadb",
     title: "MariaDB",
     instances: Instances::Servers,
-    lockout: Door::Login,
-    backup_methods: &[("auto", BackupMethod::Auto), ("dump", BackupMethod::Dump)],
+    lockout: LockoutMethod::Login,
+    backup_methods: &[("auto", BackupMethodKind::Auto), ("dump", BackupMethodKind::Dump)],
     backups_on_executor: true,
     drops_failed_database: true,
     unclassified_differences: true,
@@ -172,8 +172,8 @@ const SQLSERVER: Capabilities = Capabilities {
     key: "sqlserver",
     title: "SQL Server",
     instances: Instances::Server,
-    lockout: Door::Login,
-    backup_methods: &[("dump", BackupMethod::Dump), ("snapshot", BackupMethod::Snapshot)],
+    lockout: LockoutMethod::Login,
+    backup_methods: &[("dump", BackupMethodKind::Dump), ("snapshot", BackupMethodKind::Snapshot)],
     backups_on_executor: false,
     drops_failed_database: false,
     unclassified_differences: false,
@@ -199,7 +199,7 @@ const SQLITE: Capabilities = Capabilities {
     key: "sqlite",
     title: "SQLite",
     instances: Instances::Directory,
-    lockout: Door::PathPerEpoch,
+    lockout: LockoutMethod::PathPerEpoch,
     backup_methods: &[],
     backups_on_executor: true,
     drops_failed_database: false,

@@ -22,7 +22,7 @@ pub use accounts::{Accounts, CommandKind};
 pub use balancer::{BalancerKind, BalancerSpec};
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
-pub use engine::{BackupMethod, Capabilities, Engine, Instances, TEMPORARY_GROUP};
+pub use engine::{BackupMethodKind, Capabilities, Engine, Instances, TEMPORARY_GROUP};
 pub use hold::Hold;
 pub use named_instance::NamedInstance;
 pub use notify::{Chat, ChatFormat, Mail, MailTls, NoticeKind, NoticeRoute, Notify, Receiver};

@@ -15,7 +15,8 @@ pub enum NoticeKind {
     /// Something waits for a person's answer.
     Gate,
     /// A setting has been owed for long.
-    OwedAge,
+    #[serde(rename = "owed-age")]
+    ChangeAge,
     /// The rollout is over.
     Done,
     /// Sent by `lockkeeper notify test` to every target, whatever its `on`.
@@ -28,7 +29,7 @@ impl NoticeKind {
         ("halt", NoticeKind::Halt),
         ("hold", NoticeKind::Hold),
         ("gate", NoticeKind::Gate),
-        ("owed-age", NoticeKind::OwedAge),
+        ("owed-age", NoticeKind::ChangeAge),
         ("done", NoticeKind::Done),
     ];
 
@@ -38,7 +39,7 @@ impl NoticeKind {
             NoticeKind::Halt => "halt",
             NoticeKind::Hold => "hold",
             NoticeKind::Gate => "gate",
-            NoticeKind::OwedAge => "owed-age",
+            NoticeKind::ChangeAge => "owed-age",
             NoticeKind::Done => "done",
             NoticeKind::Test => "test",
         }

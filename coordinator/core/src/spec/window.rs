@@ -127,15 +127,15 @@ mod tests {
     fn a_window_may_cross_midnight() {
         let at = |text: &'static str| DayTime::parse(text).unwrap_or_else(|e| panic!("{e}"));
         let hours = |n: u64| Millis::from_secs(n * 3600);
-        let night = |last: Option<&'static str>| Window {
+        let overnight = |last: Option<&'static str>| Window {
             tz: "UTC".into(),
             start: at("22:00"),
             end: at("05:00"),
             last_start: last.map(at),
         };
-        assert_eq!(night(None).length(), hours(7));
-        assert_eq!(night(None).least(), hours(7));
-        assert_eq!(night(Some("01:00")).least(), hours(4));
-        assert_eq!(night(Some("23:00")).least(), hours(6));
+        assert_eq!(overnight(None).length(), hours(7));
+        assert_eq!(overnight(None).least(), hours(7));
+        assert_eq!(overnight(Some("01:00")).least(), hours(4));
+        assert_eq!(overnight(Some("23:00")).least(), hours(6));
     }
 }

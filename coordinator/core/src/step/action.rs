@@ -42,17 +42,21 @@ pub enum Action {
     /// Prove the set by restoring it beside and comparing catalog and data.
     ProveBackup(DatabaseAction),
     /// Keep every principal out of the database.
-    ShutDoor(DatabaseAction),
+    #[serde(rename = "shut-door")]
+    LockOut(DatabaseAction),
     /// The holder makes its secret and answers only a verifier.
-    MintCredential(DatabaseAction),
+    #[serde(rename = "mint-credential")]
+    CreateLogin(DatabaseAction),
     /// Let the grant's holder, and nobody else, in.
-    AdmitHolder(DatabaseAction),
+    #[serde(rename = "admit-holder")]
+    AdmitMigration(DatabaseAction),
     /// Run the one upgrade attempt this grant allows.
     UpgradeDatabase(UpgradeDatabase),
     /// Take the holder's way in away again and prove it.
     CloseGrant(DatabaseAction),
-    /// Give back the ways in that `ShutDoor` took.
-    OpenDoor(DatabaseAction),
+    /// Give back the ways in that `LockOut` took.
+    #[serde(rename = "open-door")]
+    Unlock(DatabaseAction),
     /// Prove a member by probes that hold for a while.
     Prove(Prove),
     /// Run a command of the profile.
@@ -60,7 +64,8 @@ pub enum Action {
     /// Restore the proven set beside, prove it against the set, swap names; the failed database is kept.
     RestoreDatabase(DatabaseAction),
     /// Prove that the schema is already what the new version brings, so that nobody upgrades it again.
-    JudgeSchema(JudgeSchema),
+    #[serde(rename = "judge-schema")]
+    CheckSchema(CheckSchema),
     /// Let the balancer's own server answer users while no member does.
     MaintenanceOn(MaintenanceServer),
     /// Put that server back to what it was.
@@ -94,11 +99,11 @@ impl Action {
             Action::ProveNoWriters(step)
             | Action::Backup(step)
             | Action::ProveBackup(step)
-            | Action::ShutDoor(step)
-            | Action::MintCredential(step)
-            | Action::AdmitHolder(step)
+            | Action::LockOut(step)
+            | Action::CreateLogin(step)
+            | Action::AdmitMigration(step)
             | Action::CloseGrant(step)
-            | Action::OpenDoor(step)
+            | Action::Unlock(step)
             | Action::RestoreDatabase(step) => Some(step),
             _ => None,
         }
@@ -263,7 +268,7 @@ pub struct UpgradeDatabase {
     /// How the tool is told its login.
     pub credential: CredentialDelivery,
     /// What the schema says before and after, by this query.
-    pub schema: SchemaJudge,
+    pub schema: SchemaProbe,
     /// Whether the tool can go on with a half-done upgrade.
     pub resumes: bool,
     /// For a product that upgrades its database when a new release starts for the first time.
@@ -333,7 +338,7 @@ pub enum CredentialDelivery {
 
 /// The judge probe: reads the schema's version. It says whether an upgrade is finished, not whether one was begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SchemaJudge {
+pub struct SchemaProbe {
     /// SQL that answers one value; empty: see [`super::fingerprint`].
     pub query: String,
     /// The value before the upgrade; empty if the plan could not read it (then nothing is ever `untouched`).
@@ -345,13 +350,13 @@ pub struct SchemaJudge {
     pub may_stay: bool,
 }
 
-/// See [`Action::JudgeSchema`].
+/// See [`Action::CheckSchema`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JudgeSchema {
+pub struct CheckSchema {
     /// Which database.
     pub database: DatabaseName,
     /// Proven only by the value after the upgrade; a value before it is not known and not asked for.
-    pub schema: SchemaJudge,
+    pub schema: SchemaProbe,
 }
 
 /// See [`Action::Prove`].

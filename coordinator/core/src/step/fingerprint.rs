@@ -3,7 +3,7 @@
 //! It says less than a version. Its value after a migration is not known beforehand, a migration of rows alone leaves it
 //! unchanged, and it changes whenever somebody adds a table or an index.
 
-use super::{StepValue, action::SchemaJudge};
+use super::{StepValue, action::SchemaProbe};
 use crate::ids::DatabaseName;
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub fn is_fingerprint(version: &str) -> bool {
     version.starts_with(PREFIX)
 }
 
-impl SchemaJudge {
+impl SchemaProbe {
     /// Whether the plan has no query and goes by fingerprints.
     pub fn by_fingerprint(&self) -> bool {
         self.query.trim().is_empty() && is_fingerprint(&self.before)

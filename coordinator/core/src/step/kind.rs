@@ -18,7 +18,6 @@ macro_rules! kinds {
     })*) => {
         /// The kinds of action, without their details. An agent announces the ones it can do.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[allow(missing_docs, reason = "each is described at the variant of Action with the same name")]
         pub enum ActionKind { $(#[serde(rename = $word)] $kind,)* }
 
         impl ActionKind {
@@ -113,18 +112,18 @@ kinds! {
         limits: of(HOUR, 24 * HOUR, 10_000),
         needs: vec![Database(step.database.clone())],
     }
-    ShutDoor(step) = "shut-door" {
+    LockOut(step) = "shut-door" {
         by: Shared, placed_by: Profile, after_recovery: WhileInForce, fencing: Required, repeatable: true,
         // Killing sessions takes under a second; the margin is for a busy server.
         limits: of(30, 5 * MINUTE, 1_000),
         needs: vec![Database(step.database.clone())],
     }
-    MintCredential(_) = "mint-credential" {
+    CreateLogin(_) = "mint-credential" {
         by: Migrator, placed_by: Planner, after_recovery: Never, fencing: Unseen, repeatable: true,
         limits: of(10, MINUTE, 200),
         needs: Vec::new(),
     }
-    AdmitHolder(step) = "admit-holder" {
+    AdmitMigration(step) = "admit-holder" {
         by: BesideMigrator, placed_by: Planner, after_recovery: Never, fencing: Required, repeatable: true,
         limits: of(10, MINUTE, 200),
         needs: vec![Database(step.database.clone())],
@@ -141,7 +140,7 @@ kinds! {
         limits: of(30, 5 * MINUTE, 1_000),
         needs: vec![Database(step.database.clone())],
     }
-    OpenDoor(step) = "open-door" {
+    Unlock(step) = "open-door" {
         by: Shared, placed_by: Profile, after_recovery: Never, fencing: Required, repeatable: true,
         // Killing sessions takes under a second; the margin is for a busy server.
         limits: of(30, 5 * MINUTE, 1_000),
@@ -163,7 +162,7 @@ kinds! {
         limits: of(HOUR, 24 * HOUR, 10_000),
         needs: vec![Database(step.database.clone())],
     }
-    JudgeSchema(step) = "judge-schema" {
+    CheckSchema(step) = "judge-schema" {
         by: Shared, placed_by: Planner, after_recovery: Always, fencing: Unseen, repeatable: true,
         // One query.
         limits: of(10, MINUTE, 200),

@@ -59,12 +59,13 @@ pub struct Step {
     /// Its assignment is the point of no return.
     pub irreversible: bool,
     /// What this step changes and must be given back.
-    pub owes: Option<OwedKey>,
+    #[serde(rename = "owes")]
+    pub makes_change: Option<ChangeKey>,
     /// What this step gives back.
-    pub settles: Option<OwedKey>,
+    pub settles: Option<ChangeKey>,
     /// On the way back: taken while this is owed, whatever the step itself gives back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub while_owed: Option<OwedKey>,
+    #[serde(rename = "while_owed", default, skip_serializing_if = "Option::is_none")]
+    pub while_changed: Option<ChangeKey>,
     /// It puts the member's service in the place of a first start that stayed, or takes that one's login away. It is taken only
     /// where one did stay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -204,9 +205,11 @@ pub enum Who {
     /// The committed executor of the step's shared target.
     Executor,
     /// The committed executor, which must not be the holder of the database's grant unless the plan has no other agent for it.
-    ExecutorNotHolder,
+    #[serde(rename = "executor-not-holder")]
+    ExecutorNotMigrating,
     /// The holder of the database's grant, elected when it is due.
-    Holder(DatabaseName),
+    #[serde(rename = "holder")]
+    MigratingNode(DatabaseName),
 }
 
 /// A serial run. Members pass through it one at a time: a member's last step of the run is done before another
@@ -226,9 +229,9 @@ pub struct Serial {
 
 /// Names one setting that is changed and must be given back, such as `front/n1`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct OwedKey(pub String);
+pub struct ChangeKey(pub String);
 
-impl fmt::Display for OwedKey {
+impl fmt::Display for ChangeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.0)
     }

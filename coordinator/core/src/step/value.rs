@@ -41,7 +41,7 @@ pub enum StepValue {
     LossNotExempt,
     /// The schema's version after a closed grant or a restore; followed by the reason where it reads as before or as finished and
     /// is not.
-    Judge,
+    SchemaFound,
     /// How the plan asks for the schema's version.
     SchemaQuery,
     /// The plan's answer before the upgrade.
@@ -91,7 +91,7 @@ impl StepValue {
         StepValue::MigratedMark,
         StepValue::OtherWrites,
         StepValue::Loss,
-        StepValue::Judge,
+        StepValue::SchemaFound,
         StepValue::SchemaQuery,
         StepValue::SchemaBefore,
         StepValue::SchemaAfter,
@@ -125,7 +125,7 @@ impl StepValue {
             StepValue::MigratedMark => ("migrated", Some("mark")),
             StepValue::OtherWrites => ("others", Some("writes")),
             StepValue::Loss => ("loss", None),
-            StepValue::Judge => ("judge", None),
+            StepValue::SchemaFound => ("judge", None),
             StepValue::SchemaQuery => ("schema", Some("query")),
             StepValue::SchemaBefore => ("schema", Some("before")),
             StepValue::SchemaAfter => ("schema", Some("after")),
@@ -196,7 +196,7 @@ mod tests {
             ("loss.a-b", StepValue::Loss),
             ("opened.a-b.rest", StepValue::OpenedNotExempt),
             ("loss.a-b.rest", StepValue::LossNotExempt),
-            ("judge.a-b", StepValue::Judge),
+            ("judge.a-b", StepValue::SchemaFound),
             ("schema.a-b.query", StepValue::SchemaQuery),
             ("schema.a-b.before", StepValue::SchemaBefore),
             ("schema.a-b.after", StepValue::SchemaAfter),

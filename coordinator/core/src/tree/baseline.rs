@@ -1,6 +1,6 @@
 //! Whose files an install command has deleted or replaced: the old release's, or the site's.
 
-use super::{Entry, Name, Tree, content, merge::UNPACKED, name};
+use super::{Name, Tree, TreeEntry, content, merge::UNPACKED, name};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub struct Baseline {
 
 /// What the install command has done to a copy of the installation.
 #[derive(Debug, Clone, Copy)]
-pub struct Installed<'a> {
+pub struct InstallEffect<'a> {
     /// The copy before the command.
     pub before: &'a Tree,
     /// The copy after it.
@@ -35,7 +35,7 @@ pub struct Unshipped {
     pub generated: BTreeSet<Name>,
 }
 
-impl Installed<'_> {
+impl InstallEffect<'_> {
     /// The files that were there, and were written again.
     fn rewritten(&self) -> impl Iterator<Item = &Name> {
         let was_file = |path: &&Name| self.before.get(*path).is_some_and(|entry| !entry.is_directory());
@@ -48,7 +48,7 @@ pub fn is_generated(tree: &Tree, path: &[u8]) -> bool {
     let has = |directory: &[u8], below: &[u8]| tree.contains_key(&name::join(directory, below));
     let is_cache = |directory: &[u8]| {
         name::split(directory).is_some_and(|(above, last)| {
-            (name::CACHES.contains(&last) && tree.get(directory).is_some_and(Entry::is_directory))
+            (name::CACHES.contains(&last) && tree.get(directory).is_some_and(TreeEntry::is_directory))
                 || (last == b"work" && has(above, b"webapps"))
                 || has(directory, UNPACKED)
                 || has(directory, b"CACHEDIR.TAG")
@@ -77,7 +77,7 @@ impl Baseline {
     ///
     /// That run may have done only a part, such as unpacking without downloading libraries. It shows where the `new` run writes
     /// files that the installation had and the old run lacks.
-    pub fn from_old_run(shipped: Tree, succeeded: bool, first: &Tree, new: Installed<'_>) -> Self {
+    pub fn from_old_run(shipped: Tree, succeeded: bool, first: &Tree, new: InstallEffect<'_>) -> Self {
         let is_unexplained = |path: &&Name| first.contains_key(*path) && !shipped.contains_key(*path);
         let gaps: BTreeSet<&[u8]> = new
             .rewritten()
@@ -93,7 +93,7 @@ impl Baseline {
     }
 
     /// The baseline once the new release is in use.
-    pub fn after(mut self, new: Installed<'_>) -> Self {
+    pub fn after(mut self, new: InstallEffect<'_>) -> Self {
         self.shipped.retain(|path, _| new.after.contains_key(path));
         let written = new.written.iter().flat_map(|path| name::upwards(path));
         self.shipped.extend(written.filter_map(|path| Some((path.to_vec(), new.after.get(path)?.clone()))));
@@ -102,7 +102,7 @@ impl Baseline {
     }
 
     /// Sorts what the command has deleted or replaced. `is_targeted` tells the paths that it deletes by name, and so on purpose.
-    pub fn unshipped(&self, new: Installed<'_>, is_targeted: &dyn Fn(&[u8]) -> bool) -> Unshipped {
+    pub fn unshipped(&self, new: InstallEffect<'_>, is_targeted: &dyn Fn(&[u8]) -> bool) -> Unshipped {
         let is_released = |path: &[u8]| self.shipped.contains_key(path) || new.after.contains_key(path);
         let written = || new.written.iter().filter_map(|path| new.after.get_key_value(path));
         let alike: BTreeSet<Name> =
@@ -119,7 +119,7 @@ impl Baseline {
             new.rewritten().filter_map(|path| Some(new.before.get(path)?.owner)).collect();
         let new_owners: BTreeSet<u32> = written().map(|(_, entry)| entry.owner).collect();
         // Such as an upload: no file of a release belongs to its account, or lies beside it.
-        let is_foreign = |path: &[u8], entry: &Entry| {
+        let is_foreign = |path: &[u8], entry: &TreeEntry| {
             !old_owners.is_empty()
                 && !old_owners.contains(&entry.owner)
                 && !new_owners.contains(&entry.owner)
@@ -172,7 +172,7 @@ pub(super) mod tests {
 
     /// Files as `path=content`. Those with content in capitals belong to another account.
     pub(in crate::tree) fn tree(files: &str) -> Tree {
-        let entry = |content, owner| Entry {
+        let entry = |content, owner| TreeEntry {
             content,
             owner,
             group: 0,
@@ -216,7 +216,7 @@ pub(super) mod tests {
         ] {
             let (before, after) = (tree(before), tree(after));
             let written = after.keys().cloned().collect();
-            let new = Installed { before: &before, after: &after, written: &written };
+            let new = InstallEffect { before: &before, after: &after, written: &written };
             let sorted = Baseline::from_old_run(tree(old), succeeded, &before, new)
                 .unshipped(new, &|path| path == b"obsolete");
             let files = sorted.kept.into_iter().filter(|(_, entry)| !entry.is_directory());

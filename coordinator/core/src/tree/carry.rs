@@ -1,7 +1,7 @@
 //! Which of the site's files follow from one release directory to another.
 
 use super::{
-    Baseline, Entry, Name, Tree,
+    Baseline, Name, Tree, TreeEntry,
     baseline::{is_generated, without_numbers},
     content, diff, merge, name, set,
 };
@@ -37,8 +37,8 @@ pub struct Carried {
 }
 
 /// A tree with nothing but contents, and with every directory above them.
-fn contents<'t>(entries: impl IntoIterator<Item = (&'t Name, &'t Entry)>) -> Tree {
-    let plain = |content| Entry {
+fn contents<'t>(entries: impl IntoIterator<Item = (&'t Name, &'t TreeEntry)>) -> Tree {
+    let plain = |content| TreeEntry {
         content,
         owner: 0,
         group: 0,
@@ -72,7 +72,7 @@ fn counted<'p>(files: impl Iterator<Item = &'p Name>) -> BTreeMap<&'p [u8], usiz
 ///
 /// `data` follows anyway. None of the trees needs anything at or below those paths.
 pub fn carry(old: &Baseline, live: &Tree, new: &Tree, data: &BTreeSet<Name>) -> Carried {
-    let is_free = |(path, _): &(&Name, &Entry)| !name::upwards(path).any(|above| data.contains(above));
+    let is_free = |(path, _): &(&Name, &TreeEntry)| !name::upwards(path).any(|above| data.contains(above));
     let undecided = old.undecided.iter().filter_map(|path| live.get_key_value(path));
     let base = contents(old.shipped.iter().chain(undecided).filter(is_free));
     let [live, new] = [live, new].map(|tree| contents(tree.iter().filter(is_free)));
@@ -83,7 +83,7 @@ pub fn carry(old: &Baseline, live: &Tree, new: &Tree, data: &BTreeSet<Name>) -> 
     }
 
     let is_disposable = |path: &[u8]| is_generated(&live, path) || path.ends_with(b".pid");
-    let is_file = |(_, entry): &(&Name, &Entry)| !entry.is_directory();
+    let is_file = |(_, entry): &(&Name, &TreeEntry)| !entry.is_directory();
     let of_vendor = counted(new.iter().filter(is_file).map(|(path, _)| path));
     let programs = counted(new.keys().filter(|path| name::is_code(path)));
     let of_site =

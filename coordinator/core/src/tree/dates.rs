@@ -2,7 +2,7 @@
 //!
 //! The program files of a release are written together. Whatever was written well after them is not the vendor's.
 
-use super::{Baseline, Content, Entry, Name, Tree, content, name};
+use super::{Baseline, Content, Name, Tree, TreeEntry, content, name};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -26,16 +26,16 @@ pub struct Dated {
 
 /// When the last of a release's program files was written, and when it was created on this host.
 #[derive(Debug, Clone, Copy)]
-pub struct Programs {
+pub struct ProgramDates {
     modified: Duration,
     created: Duration,
 }
 
-fn is_program(path: &[u8], entry: &Entry) -> bool {
+fn is_program(path: &[u8], entry: &TreeEntry) -> bool {
     !name::is_setting(path) && (name::is_code(path) || entry.mode & 0o100 != 0)
 }
 
-fn files(tree: &Tree) -> impl Iterator<Item = (&Name, &Entry)> {
+fn files(tree: &Tree) -> impl Iterator<Item = (&Name, &TreeEntry)> {
     tree.iter().filter(|(_, entry)| !entry.is_directory())
 }
 
@@ -46,7 +46,7 @@ fn filled(tree: &Tree) -> BTreeSet<&[u8]> {
 
 impl Dated {
     /// By the files that `other` has too, because only those are certain to be a release's.
-    pub fn programs(&self, other: &Tree) -> Programs {
+    pub fn programs(&self, other: &Tree) -> ProgramDates {
         let shared = files(&self.tree).filter(|(path, entry)| {
             other.contains_key(*path)
                 && matches!(entry.content, Content::File(_))
@@ -56,18 +56,18 @@ impl Dated {
         let (programs, others): (Vec<_>, Vec<_>) = shared.partition(|(path, entry)| is_program(path, entry));
         let chosen = if programs.is_empty() { others } else { programs };
         let created = chosen.iter().filter_map(|(path, _)| self.created.get(*path).copied());
-        Programs {
+        ProgramDates {
             modified: chosen.iter().map(|(_, entry)| entry.modified).max().unwrap_or(Duration::MAX / 2),
             created: created.max().unwrap_or(Duration::MAX / 2),
         }
     }
 
     /// Whether it has kept a date from elsewhere, as a file from an archive does.
-    fn is_unpacked(&self, path: &[u8], entry: &Entry) -> bool {
+    fn is_unpacked(&self, path: &[u8], entry: &TreeEntry) -> bool {
         self.created.get(path).is_some_and(|created| entry.modified + COPYING < *created)
     }
 
-    fn is_later(&self, path: &[u8], entry: &Entry, programs: Programs) -> bool {
+    fn is_later(&self, path: &[u8], entry: &TreeEntry, programs: ProgramDates) -> bool {
         entry.modified > programs.modified + if self.is_unpacked(path, entry) { BUILDING } else { COPYING }
     }
 
@@ -80,7 +80,7 @@ impl Dated {
     }
 
     /// Whether the site has written this file of a new release since its last edit of the `old` one, and so has merged the two.
-    pub fn is_prepared(&self, path: &[u8], old: Option<&Entry>, programs: Programs) -> bool {
+    pub fn is_prepared(&self, path: &[u8], old: Option<&TreeEntry>, programs: ProgramDates) -> bool {
         self.tree.get(path).zip(old).is_some_and(|(new, old)| {
             new.modified > programs.modified + MOMENT
                 && new.modified >= old.modified
@@ -163,7 +163,8 @@ mod tests {
             let [path, modified, created] = Vec::from_iter(file.split(':'))[..] else { panic!("{file}") };
             let date = |text: &str| Duration::from_secs(text.parse().unwrap());
             let (content, modified) = (Content::File([0; 32]), date(modified));
-            let entry = Entry { content, owner: 0, group: 0, mode: 0o644, attributes: [].into(), modified };
+            let entry =
+                TreeEntry { content, owner: 0, group: 0, mode: 0o644, attributes: [].into(), modified };
             dated.tree.insert(path.into(), entry);
             dated.created.insert(path.into(), date(created));
         }

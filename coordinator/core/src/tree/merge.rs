@@ -1,6 +1,6 @@
 //! The three-way merge of a release's change into what the site has now.
 
-use super::{Change, Edit, Entry, Name, Tree, content, diff, name, set};
+use super::{Edit, Name, Tree, TreeChange, TreeEntry, content, diff, name, set};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) const UNPACKED: &[u8] = b"META-INF/war-tracker";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Merged {
     /// What to do to the live tree.
-    pub change: Change,
+    pub change: TreeChange,
     /// Paths that both sides changed. They get the release's content, and the site's has to be kept elsewhere.
     pub conflicts: BTreeSet<Name>,
 }
@@ -25,7 +25,7 @@ pub struct Merged {
 ///
 /// `live` need not be the whole tree. It has the paths of the change, the entries of each directory that goes, and everything
 /// below the paths of [`removes_all_below`].
-pub fn merge(change: &Change, live: &Tree, data: &[Name]) -> Merged {
+pub fn merge(change: &TreeChange, live: &Tree, data: &[Name]) -> Merged {
     let above_data: BTreeSet<&[u8]> = data.iter().flat_map(|path| name::upwards(path)).collect();
     let is_free = |path: &[u8]| !name::is_within(path, data) && !above_data.contains(path);
     let (mut wanted, mut conflicts) = (live.clone(), BTreeSet::new());
@@ -53,7 +53,7 @@ pub fn merge(change: &Change, live: &Tree, data: &[Name]) -> Merged {
     let parents: BTreeSet<Name> =
         wanted.keys().flat_map(|path| name::upwards(path).skip(1)).map(<[u8]>::to_vec).collect();
     for path in parents {
-        if wanted.get(&path).is_some_and(Entry::is_directory) {
+        if wanted.get(&path).is_some_and(TreeEntry::is_directory) {
             continue;
         }
         let own = live.get(&path).filter(|entry| entry.is_directory());
@@ -70,7 +70,7 @@ pub fn merge(change: &Change, live: &Tree, data: &[Name]) -> Merged {
 
 /// Whether nothing but the release's entries can stay below this path: a file takes its place, or it is generated from
 /// program files, of which two versions must not mix.
-pub fn removes_all_below(change: &Change, path: &[u8]) -> bool {
+pub fn removes_all_below(change: &TreeChange, path: &[u8]) -> bool {
     let changed = |path: &[u8]| change.get(path).filter(|edit| edit.changes_content());
     let goes = |path: &[u8]| changed(path).is_some_and(|edit| edit.new.is_none());
     match changed(path).and_then(|edit| edit.new.as_ref()) {
@@ -80,10 +80,11 @@ pub fn removes_all_below(change: &Change, path: &[u8]) -> bool {
 }
 
 /// The release's new entry, with what the site has changed of the old one's owner, mode and attributes.
-fn with_site_permissions(edit: &Edit, site: Option<&Entry>) -> Option<Entry> {
+fn with_site_permissions(edit: &Edit, site: Option<&TreeEntry>) -> Option<TreeEntry> {
     let release = edit.new.as_ref()?;
-    let same_kind =
-        |entry: &&Entry| std::mem::discriminant(&entry.content) == std::mem::discriminant(&release.content);
+    let same_kind = |entry: &&TreeEntry| {
+        std::mem::discriminant(&entry.content) == std::mem::discriminant(&release.content)
+    };
     let (Some(base), Some(site)) = (edit.old.as_ref().filter(same_kind), site.filter(same_kind)) else {
         return Some(release.clone());
     };
@@ -97,7 +98,7 @@ fn with_site_permissions(edit: &Edit, site: Option<&Entry>) -> Option<Entry> {
     let (owner, group) = (side(site.owner != base.owner).owner, side(site.group != base.group).group);
     // Neither side has asked for a program that runs as the other side's owner.
     let keeps_set_id = release.is_directory() || (owner, group) == (access.owner, access.group);
-    Some(Entry {
+    Some(TreeEntry {
         content: release.content.clone(),
         owner,
         group,

@@ -9,7 +9,7 @@ mod merge;
 pub mod name;
 mod release;
 
-pub use baseline::{Baseline, Installed, Unshipped, is_generated};
+pub use baseline::{Baseline, InstallEffect, Unshipped, is_generated};
 pub use carry::{Carried, carry};
 pub use dates::Dated;
 pub use merge::{Merged, merge, removes_all_below};
@@ -22,10 +22,10 @@ use std::{collections::BTreeMap, time::Duration};
 pub type Name = Vec<u8>;
 
 /// What was found at each path.
-pub type Tree = BTreeMap<Name, Entry>;
+pub type Tree = BTreeMap<Name, TreeEntry>;
 
 /// The paths that change, and the directories above them.
-pub type Change = BTreeMap<Name, Edit>;
+pub type TreeChange = BTreeMap<Name, Edit>;
 
 /// What a path holds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub enum Content {
 
 /// One file, directory or link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct TreeEntry {
     /// What it holds.
     pub content: Content,
     /// Its user's number.
@@ -57,7 +57,7 @@ pub struct Entry {
     pub modified: Duration,
 }
 
-impl Entry {
+impl TreeEntry {
     /// Whether it is a directory.
     pub fn is_directory(&self) -> bool {
         self.content == Content::Directory
@@ -68,13 +68,13 @@ impl Entry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edit {
     /// Before.
-    pub old: Option<Entry>,
+    pub old: Option<TreeEntry>,
     /// After.
-    pub new: Option<Entry>,
+    pub new: Option<TreeEntry>,
 }
 
 /// What an entry holds, if there is one.
-pub fn content(entry: Option<&Entry>) -> Option<&Content> {
+pub fn content(entry: Option<&TreeEntry>) -> Option<&Content> {
     entry.map(|entry| &entry.content)
 }
 
@@ -91,20 +91,20 @@ impl Edit {
     }
 
     /// The file or link that it puts in.
-    pub fn incoming(&self) -> Option<&Entry> {
+    pub fn incoming(&self) -> Option<&TreeEntry> {
         self.new.as_ref().filter(|new| self.replaces() && !new.is_directory())
     }
 
     /// Whether the site's `live` entry is neither of its two different sides.
-    pub fn conflicts_with(&self, live: Option<&Entry>) -> bool {
+    pub fn conflicts_with(&self, live: Option<&TreeEntry>) -> bool {
         self.changes_content()
             && [&self.old, &self.new].iter().all(|side| content(side.as_ref()) != content(live))
     }
 }
 
 /// The change that leads from one tree to another.
-pub fn diff(old: &Tree, new: &Tree) -> Change {
-    let mut change = Change::new();
+pub fn diff(old: &Tree, new: &Tree) -> TreeChange {
+    let mut change = TreeChange::new();
     for path in old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)) {
         for path in name::upwards(path) {
             if change.contains_key(path) {
@@ -117,12 +117,12 @@ pub fn diff(old: &Tree, new: &Tree) -> Change {
 }
 
 /// The change that takes this one back.
-pub fn inverse(change: Change) -> Change {
+pub fn inverse(change: TreeChange) -> TreeChange {
     change.into_iter().map(|(path, Edit { old, new })| (path, Edit { old: new, new: old })).collect()
 }
 
 /// Puts an entry at a path, or removes what is there.
-pub fn set(tree: &mut Tree, path: &[u8], entry: Option<Entry>) {
+pub fn set(tree: &mut Tree, path: &[u8], entry: Option<TreeEntry>) {
     match entry {
         Some(entry) => tree.insert(path.to_vec(), entry),
         None => tree.remove(path),

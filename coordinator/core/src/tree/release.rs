@@ -1,12 +1,12 @@
 //! Which part of an install command's work is the release's change.
 
-use super::{Change, Tree, diff, name};
+use super::{Tree, TreeChange, diff, name};
 
 /// The change from the old release to the new one.
 ///
 /// `copied` is the installation before the command, and `installed` after it. `shipped` is what earlier install commands wrote.
 /// Where that has a path, it is the base of the merge, so that an edit which the site made before staging counts as the site's.
-pub fn release_change(shipped: &Tree, copied: &Tree, installed: &Tree) -> Change {
+pub fn release_change(shipped: &Tree, copied: &Tree, installed: &Tree) -> TreeChange {
     let mut change = diff(copied, installed);
     for (path, edit) in
         change.iter_mut().filter(|(path, edit)| edit.old != edit.new && !name::is_byte_code(path))

@@ -5,7 +5,7 @@
 
 use crate::{
     ids::{DatabaseName, LogIndex, MemberName, RolloutId, StepId, Token},
-    plan::{Action, ActionKind, OwedKey, Plan, Step, StepValue, Target, Who},
+    plan::{Action, ActionKind, ChangeKey, Plan, Step, StepValue, Target, Who},
     rollout::{
         Exclusion, Rollout, State,
         state::{Grant, GrantState, StepPhase},
@@ -20,7 +20,7 @@ pub trait Hands {
     /// Lines that do an action; with the captured value to give back, if it settles something.
     fn act(&self, plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String>;
     /// Lines that keep the holder of a grant out.
-    fn holder_out(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String>;
+    fn lock_out_migration(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String>;
     /// Lines that stop what this step of this rollout has left running.
     fn stop_unit(&self, rollout: RolloutId, step: StepId) -> Vec<String>;
     /// Lines that restore a backup set.
@@ -30,7 +30,7 @@ pub trait Hands {
 /// The same log at two lengths: what the node knew to be committed, and everything it holds. What lies between may or
 /// may not have been committed by the others, and what follows from it may or may not have been done.
 #[derive(Debug, Clone, Copy)]
-pub struct Known<'a> {
+pub struct KnownLog<'a> {
     /// Certain.
     pub committed: &'a State,
     /// With the entries whose fate this node does not know.
@@ -79,7 +79,8 @@ pub struct RolloutSheet {
     /// The latest grant of each database.
     pub grants: Vec<GrantSheet>,
     /// Everything that may have to be given back.
-    pub owed: Vec<OwedSheet>,
+    #[serde(rename = "owed")]
+    pub temporary_changes: Vec<ChangeSheet>,
     /// The way back, in order. After the point of no return only behind a restore of the whole set.
     pub back: Vec<HandStep>,
     /// The rest of the way forward, in order.
@@ -105,7 +106,7 @@ pub struct GrantSheet {
 
 /// One owed setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedSheet {
+pub struct ChangeSheet {
     /// Which.
     pub key: String,
     /// The value before.
@@ -151,7 +152,7 @@ pub struct BackupSheet {
 }
 
 /// The sheet.
-pub fn breakglass(known: Known<'_>, hands: &dyn Hands) -> Sheet {
+pub fn breakglass(known: KnownLog<'_>, hands: &dyn Hands) -> Sheet {
     let committed = known.committed;
     // A rollout that began or ended in the uncertain part is shown as well: too much is seen, never too little.
     let shown = known.last.rollout.as_ref().or(committed.rollout.as_ref());
@@ -167,10 +168,10 @@ pub fn breakglass(known: Known<'_>, hands: &dyn Hands) -> Sheet {
     }
 }
 
-fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet {
+fn sheet(known: KnownLog<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet {
     let view = rollout_view(rollout);
     let plan = &rollout.plan;
-    let owed = owed(known, rollout);
+    let temporary_changes = change_sheets(known, rollout);
     let hand = |step: &Step, captured: Option<&str>| HandStep {
         step: step.id.0,
         what: format!("{} {}", step.action.kind(), step.target),
@@ -178,9 +179,9 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
         settles: step.settles.as_ref().map(ToString::to_string),
         lines: lines(rollout, step, captured, hands),
     };
-    let captured = |key: &Option<OwedKey>| {
+    let captured = |key: &Option<ChangeKey>| {
         let key = key.as_ref()?;
-        owed.iter().find(|o| o.key == key.0).map(|o| o.captured.as_str())
+        temporary_changes.iter().find(|o| o.key == key.0).map(|o| o.captured.as_str())
     };
     // From the point of no return any member may have the new release. Switching one that has not does no harm.
     let switches =
@@ -192,7 +193,8 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
     let is_left = |step: &Step| !rollout.is_settled(step.id);
     let lets_in = |step: &Step| {
         let upgrades = |s: &&Step| s.action.kind() == ActionKind::UpgradeDatabase && s.target == step.target;
-        step.action.kind() == ActionKind::AdmitHolder && plan.steps.iter().find(upgrades).is_some_and(is_left)
+        step.action.kind() == ActionKind::AdmitMigration
+            && plan.steps.iter().find(upgrades).is_some_and(is_left)
     };
     let forward = plan
         .steps
@@ -214,7 +216,7 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
         back,
         forward,
         backups: backups(rollout, hands),
-        owed,
+        temporary_changes,
     }
 }
 
@@ -236,7 +238,9 @@ fn lines(rollout: &Rollout, step: &Step, captured: Option<&str>, hands: &dyn Han
         Action::StopService(service) | Action::StartService(service) if service.member == grant.member => {
             [hands.stop_unit(rollout.id, upgrade), usual()].concat()
         }
-        Action::CloseGrant(_) if step.ends_stay => hands.holder_out(&rollout.plan, database, grant.token),
+        Action::CloseGrant(_) if step.ends_stay => {
+            hands.lock_out_migration(&rollout.plan, database, grant.token)
+        }
         _ => usual(),
     }
 }
@@ -244,34 +248,36 @@ fn lines(rollout: &Rollout, step: &Step, captured: Option<&str>, hands: &dyn Han
 /// What comes before a restore where a first start may have stayed.
 fn end_stay(rollout: &Rollout, hands: &dyn Hands) -> Vec<String> {
     let Some((upgrade, database, grant)) = stay(rollout) else { return Vec::new() };
-    let (stop, out) =
-        (hands.stop_unit(rollout.id, upgrade), hands.holder_out(&rollout.plan, database, grant.token));
+    let (stop, out) = (
+        hands.stop_unit(rollout.id, upgrade),
+        hands.lock_out_migration(&rollout.plan, database, grant.token),
+    );
     [vec![format!("# first on {}:", grant.member)], stop, vec!["# then here:".to_owned()], out].concat()
 }
 
 /// Owed by what is certain or by what this node holds beyond.
-fn owed(known: Known<'_>, rollout: &Rollout) -> Vec<OwedSheet> {
-    let of = |state: &State, key: &OwedKey| {
+fn change_sheets(known: KnownLog<'_>, rollout: &Rollout) -> Vec<ChangeSheet> {
+    let of = |state: &State, key: &ChangeKey| {
         let same = state.rollout.as_ref().filter(|r| r.id == rollout.id)?;
-        Some(same.owed.get(key)?.state.is_open())
+        Some(same.temporary_changes.get(key)?.state.is_open())
     };
-    let all = known.committed.rollout.as_ref().filter(|r| r.id == rollout.id).map(|r| &r.owed);
-    let mut keys: Vec<_> = rollout.owed.iter().chain(all.into_iter().flatten()).collect();
+    let all = known.committed.rollout.as_ref().filter(|r| r.id == rollout.id).map(|r| &r.temporary_changes);
+    let mut keys: Vec<_> = rollout.temporary_changes.iter().chain(all.into_iter().flatten()).collect();
     keys.sort_by_key(|(key, _)| *key);
     keys.dedup_by_key(|(key, _)| *key);
     keys.into_iter()
-        .filter_map(|(key, owed)| {
+        .filter_map(|(key, change)| {
             let (certain, held) = (of(known.committed, key), of(known.last, key));
             let state = match (certain.unwrap_or(false), held.unwrap_or(false)) {
-                (true, true) => ChangeState::Owed,
+                (true, true) => ChangeState::ToRevert,
                 (true, false) | (false, true) => ChangeState::Perhaps,
                 (false, false) => return None,
             };
-            Some(OwedSheet {
+            Some(ChangeSheet {
                 key: key.to_string(),
-                captured: owed.captured.clone(),
-                step: owed.step.0,
-                since: owed.since.0,
+                captured: change.captured.clone(),
+                step: change.step.0,
+                since: change.since.0,
                 state,
             })
         })
@@ -285,12 +291,12 @@ fn on(rollout: &Rollout, step: &Step) -> String {
     };
     match (&step.who, &step.target) {
         (Who::Member(member), _) | (_, Target::Member(member)) => member.to_string(),
-        (Who::Holder(database), _) => rollout
+        (Who::MigratingNode(database), _) => rollout
             .grants
             .get(database)
             .map_or_else(|| "one member's".to_owned(), |grant| grant.member.to_string()),
         (
-            Who::Executor | Who::ExecutorNotHolder,
+            Who::Executor | Who::ExecutorNotMigrating,
             Target::Balancer(..) | Target::Database(_) | Target::Maintenance(_),
         ) => executor(),
     }
@@ -312,7 +318,7 @@ fn grants(rollout: &Rollout, hands: &dyn Hands) -> Vec<GrantSheet> {
             state: word(grant.state).to_owned(),
             hold_out: match grant.state {
                 GrantState::Open | GrantState::Closing => {
-                    hands.holder_out(&rollout.plan, database, grant.token)
+                    hands.lock_out_migration(&rollout.plan, database, grant.token)
                 }
                 GrantState::Closed => Vec::new(),
             },

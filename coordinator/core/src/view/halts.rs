@@ -77,7 +77,7 @@ fn ended_by(end: &HaltEnd) -> String {
         (None, _) => "automatic".to_owned(),
         (Some(by), CommandKind::Apply) => format!("amended plan by {by}"),
         (Some(by), CommandKind::ExcludeBalancer) => format!("exclude by {by}"),
-        (Some(by), CommandKind::AcceptOwed) => format!("changes accept by {by}"),
+        (Some(by), CommandKind::AcceptChange) => format!("changes accept by {by}"),
         (Some(by), command) => format!("{} by {by}", format!("{command:?}").to_lowercase()),
     }
 }

@@ -44,7 +44,8 @@ pub struct LockView {
     /// On what.
     pub target: String,
     /// Who.
-    pub holder: String,
+    #[serde(rename = "holder")]
+    pub held_by: String,
     /// Token, where it has one.
     pub token: String,
     /// State.
@@ -69,7 +70,7 @@ pub fn locks(
         locks.push(LockView {
             kind: LockKind::Rollout,
             target: "cluster".into(),
-            holder: rollout.by.name.clone(),
+            held_by: rollout.by.name.clone(),
             token: rollout.id.to_string(),
             state: rollout.status().word().into(),
             since: rollout.started.0,
@@ -80,7 +81,7 @@ pub fn locks(
             locks.push(LockView {
                 kind: LockKind::Grant,
                 target: database.to_string(),
-                holder: view.member,
+                held_by: view.member,
                 token: view.token,
                 state: view.state.to_string(),
                 since: view.since,
@@ -91,7 +92,7 @@ pub fn locks(
             locks.push(LockView {
                 kind: LockKind::Executor,
                 target: target.to_string(),
-                holder: member.to_string(),
+                held_by: member.to_string(),
                 token: String::new(),
                 state: "held".into(),
                 since: rollout.started.0,

@@ -88,12 +88,15 @@ fn concerns(step: &Step, member: &MemberName) -> bool {
 
 /// Whether every drained server of the member gets users again; none if the rollout has not touched it.
 fn in_balancer(rollout: &Rollout, member: &MemberName) -> Option<bool> {
-    let owed = rollout
+    let changes = rollout
         .plan
         .steps
         .iter()
         .filter(|s| matches!(&s.action, Action::Drain(server) if server.member == *member));
-    let keys: Vec<_> = owed.filter_map(|s| s.owes.as_ref()).filter_map(|k| rollout.owed.get(k)).collect();
+    let keys: Vec<_> = changes
+        .filter_map(|s| s.makes_change.as_ref())
+        .filter_map(|k| rollout.temporary_changes.get(k))
+        .collect();
     let back = !rollout.excluded.has(member) && keys.iter().all(|o| !o.state.is_open() && !o.was_out());
     (!keys.is_empty()).then_some(back)
 }

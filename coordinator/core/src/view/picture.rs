@@ -96,7 +96,8 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
 /// A member's balancer and service, as the finished steps have left them.
 pub(super) fn by_steps(rollout: &RolloutView, member: &str) -> (&'static str, &'static str) {
     let (mut balancer, mut service) = ("", "");
-    let stays_out = |target: &str| rollout.owed.iter().any(|o| o.key == target && was_out(&o.captured));
+    let stays_out =
+        |target: &str| rollout.temporary_changes.iter().any(|o| o.key == target && was_out(&o.captured));
     for step in rollout.steps.iter().filter(|s| s.state == StepState::Done && concerns(s, member)) {
         match step.kind() {
             Some(ActionKind::Drain) => balancer = "out",
@@ -203,8 +204,11 @@ pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
 }
 
 /// How many settings were changed, and how many of them are still owed.
-pub fn owed(rollout: &RolloutView) -> (usize, usize) {
-    (rollout.owed.len(), rollout.owed.iter().filter(|o| o.state == ChangeState::Owed).count())
+pub fn change_counts(rollout: &RolloutView) -> (usize, usize) {
+    (
+        rollout.temporary_changes.len(),
+        rollout.temporary_changes.iter().filter(|o| o.state == ChangeState::ToRevert).count(),
+    )
 }
 
 /// `[########------------]`.

@@ -1,7 +1,7 @@
 //! `rollback --dry-run`: what a rollback would do and lose.
 
 use crate::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     identity::Right,
     ids::{DatabaseName, MemberName, RolloutId},
     observe::{FileFacts, HostFacts, RollbackQuery, WrittenRows},
@@ -192,7 +192,8 @@ pub fn rollback(
             // The host also counts during the lockout, once the migration has ended.
             counted().filter(|_| others.is_some()).unwrap_or(none)
         };
-        let keeps_newer = plan.targets.databases.get(&backup.database)?.way_back != WayBack::Snapshot;
+        let keeps_newer =
+            plan.targets.databases.get(&backup.database)?.backup_method != BackupMethod::Snapshot;
         Some((backup.database.clone(), BackupView { keeps_newer, taken: *began, host: member.clone(), lost }))
     });
     // What users write after a restore stays.

@@ -1,7 +1,7 @@
 //! What a rollout holds for a time: the grant to migrate, and changed settings.
 
 use crate::{
-    rollout::state::{Grant, GrantState, Owed, OwedState},
+    rollout::state::{Grant, GrantState, RevertState, TemporaryChange},
     view::{AttemptState, ChangeState},
 };
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct GrantView {
 
 /// A changed setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedView {
+pub struct ChangeView {
     /// Which.
     pub key: String,
     /// The captured original value.
@@ -52,18 +52,18 @@ pub(super) fn grant(grant: &Grant) -> GrantView {
     }
 }
 
-pub(super) fn owed(key: &str, owed: &Owed) -> OwedView {
-    let state = match &owed.state {
-        OwedState::Intent | OwedState::Owed => ChangeState::Owed,
-        OwedState::Restored { .. } => ChangeState::Restored,
-        OwedState::Kept { .. } => ChangeState::Kept,
-        OwedState::Accepted { .. } => ChangeState::Accepted,
+pub(super) fn change_view(key: &str, change: &TemporaryChange) -> ChangeView {
+    let state = match &change.state {
+        RevertState::Intent | RevertState::ToRevert => ChangeState::ToRevert,
+        RevertState::Restored { .. } => ChangeState::Restored,
+        RevertState::Kept { .. } => ChangeState::Kept,
+        RevertState::Accepted { .. } => ChangeState::Accepted,
     };
-    OwedView {
+    ChangeView {
         key: key.to_owned(),
-        captured: owed.captured.clone(),
+        captured: change.captured.clone(),
         state,
-        since: owed.since.0,
-        step: owed.step.0,
+        since: change.since.0,
+        step: change.step.0,
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::common::{SAMPLE, cluster, observed, plan};
 use lockkeeper_core::{
-    cluster::{UPGRADE_CONNECTIONS, WayBack, read_cluster},
+    cluster::{BackupMethod, UPGRADE_CONNECTIONS, read_cluster},
     fault::FaultCode,
     plan::{Glyphs, PlanReport},
     profile::ProfileCatalog,
@@ -59,7 +59,10 @@ fn what_cannot_be_meant_is_refused() {
 #[test]
 fn what_a_set_is_can_be_chosen_for_postgresql_alone() {
     let spec = |lines: &str| cluster(&file(lines)).databases.into_values().next().unwrap();
-    assert_eq!((spec("").way_back, spec("way_back = \"copy\"").way_back), (WayBack::Auto, WayBack::Copy));
+    assert_eq!(
+        (spec("").backup_method, spec("way_back = \"copy\"").backup_method),
+        (BackupMethod::Auto, BackupMethod::Copy)
+    );
     let other =
         |text: &str| read_cluster("cluster.toml", text, &ProfileCatalog::built_in()).unwrap_err().text();
     let refused = other(&file("way_back = \"snapshot\""));
@@ -134,11 +137,11 @@ fn a_trial_server_is_another_server_and_for_agents_that_know_of_it() {
 }
 
 #[test]
-fn a_way_back_by_a_program_needs_its_command_and_no_other_has_one() {
+fn a_backup_by_a_program_needs_its_command_and_no_other_has_one() {
     let command = "backup_command = [\"/usr/local/lib/lockkeeper/pgbackrest\", \"main\"]";
     let spec = cluster(&file(&format!("way_back = \"program\"\n{command}")));
-    let wanted = WayBack::Program(vec!["/usr/local/lib/lockkeeper/pgbackrest".into(), "main".into()]);
-    assert_eq!(spec.databases.into_values().next().unwrap().way_back, wanted);
+    let wanted = BackupMethod::Program(vec!["/usr/local/lib/lockkeeper/pgbackrest".into(), "main".into()]);
+    assert_eq!(spec.databases.into_values().next().unwrap().backup_method, wanted);
     for (lines, told) in [
         ("way_back = \"program\"", "write backup_command"),
         ("way_back = \"program\"\nbackup_command = []", "backup_command"),

@@ -70,7 +70,7 @@ fn who_is_new_is_proven_and_who_is_old_follows() {
 
 /// Where nobody fits the schema yet, the door is shut at no cost: nobody would be served anyway.
 #[test]
-fn with_the_database_alone_done_the_door_is_shut_until_all_are_switched() {
+fn with_the_database_alone_done_the_lockout_lasts_until_all_are_switched() {
     let (plan, _) = adopted(&[]);
     let way = way(&plan);
     let at = |what: &str| way.iter().position(|s| s == what).unwrap_or_else(|| panic!("{what} in {way:?}"));
@@ -80,7 +80,7 @@ fn with_the_database_alone_done_the_door_is_shut_until_all_are_switched() {
     assert!(at("switch-release n3") < at("open-door main"));
     assert!(at("open-door main") < at("start-service n1"));
     let back: Vec<_> = plan.undo.iter().map(|s| s.action.kind()).collect();
-    assert_eq!(back, [ActionKind::OpenDoor], "the way back starts no old release");
+    assert_eq!(back, [ActionKind::Unlock], "the way back starts no old release");
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
 }
 
@@ -211,8 +211,8 @@ fn an_adopted_rollout_ends_completed() {
     let done = group.state.history.back().expect("it ended");
     assert!(matches!(done.status(), Status::Completed { .. }), "{:?}", done.status());
     assert!(done.grants.is_empty() && done.no_return().is_none());
-    let owed: Vec<&str> = done.owed.keys().map(|key| key.0.as_str()).collect();
-    assert_eq!(owed, ["front/n2", "front/n3", "n2/service", "n3/service"]);
+    let changes: Vec<&str> = done.temporary_changes.keys().map(|key| key.0.as_str()).collect();
+    assert_eq!(changes, ["front/n2", "front/n3", "n2/service", "n3/service"]);
     // The boot guard starts the new release with the schema that was found, and not the old one.
     let seen = BTreeMap::from([(DatabaseName::new("main").unwrap(), "26".to_owned())]);
     let fits = |version| fit(&pairs(&group.state), &Learnt::new(), version, &seen);
@@ -253,8 +253,9 @@ fn an_abort_starts_no_old_release() {
         "somebody is told whose business it is"
     );
     for key in ["front/n2", "front/n3", "n2/service", "n3/service"] {
-        let key = lockkeeper_core::plan::OwedKey(key.into());
-        let accept = lockkeeper_core::rollout::Command::AcceptOwed { key, reason: "by hand tomorrow".into() };
+        let key = lockkeeper_core::plan::ChangeKey(key.into());
+        let accept =
+            lockkeeper_core::rollout::Command::AcceptChange { key, reason: "by hand tomorrow".into() };
         group.must(Some(&ola), accept);
     }
     group.lead();
@@ -264,7 +265,7 @@ fn an_abort_starts_no_old_release() {
 /// Who was out before is not ours: not owed, not put back by an abort, let in because it is proven; and whoever puts it back
 /// in the meantime makes the plan stale.
 #[test]
-fn servers_found_out_are_not_owed_and_are_named() {
+fn servers_found_out_are_not_put_back_and_are_named() {
     let (spec, mut seen) = half(&["n1"], "26");
     let front = lockkeeper_core::ids::BalancerName::new("front").unwrap();
     let states = [("n1", "maint"), ("n2", "drain"), ("n3", "ready")];
@@ -273,8 +274,8 @@ fn servers_found_out_are_not_owed_and_are_named() {
     let (mut plan, report) = plan_with(&spec, &seen, "26.5.0", true).unwrap_or_else(|r| panic!("{r}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
     assert!(report.text(Glyphs::Ascii).contains("not reverted by an abort: n1 maint, n2 drain"));
-    let owed: Vec<&str> = report.owed.iter().map(|key| key.0.as_str()).collect();
-    assert_eq!(owed, ["front/n3", "n2/service", "n3/service"]);
+    let changes: Vec<&str> = report.temporary_changes.iter().map(|key| key.0.as_str()).collect();
+    assert_eq!(changes, ["front/n3", "n2/service", "n3/service"]);
     let admits = plan.steps.iter().filter(|s| s.action.kind() == ActionKind::Admit);
     assert_eq!(admits.filter(|s| s.settles.is_none()).count(), 2);
     assert_eq!(bound_differences(&plan.bound, &seen), []);
@@ -282,7 +283,7 @@ fn servers_found_out_are_not_owed_and_are_named() {
     assert_eq!(bound_differences(&plan.bound, &seen).len(), 1);
     // Without the finding nothing may stay unowed, and what is found may not be owed.
     plan.bound.out.clear();
-    assert!(lint(&plan).has(FaultCode::LawOwedForward));
+    assert!(lint(&plan).has(FaultCode::LawRevertedForward));
     plan.bound.out.insert(front, std::iter::once((member("n3"), "drain".to_owned())).collect());
     assert!(lint(&plan).has(FaultCode::LawAdoptedNoUpgrade));
 }
@@ -335,18 +336,18 @@ fn each_law_of_an_adoption_catches_its_own_damage() {
             p.policy.upgraders.insert(DatabaseName::new("main").unwrap(), vec![member("n1")]);
         }),
         (FaultCode::LawAdoptedNoUpgrade, &[], |p| {
-            let Action::ShutDoor(act) = first(p, ActionKind::ShutDoor).action.clone() else { panic!() };
-            first(p, ActionKind::ShutDoor).action = Action::Backup(act);
+            let Action::LockOut(act) = first(p, ActionKind::LockOut).action.clone() else { panic!() };
+            first(p, ActionKind::LockOut).action = Action::Backup(act);
         }),
-        (FaultCode::LawAdoptedJudged, &["n1"], |p| {
+        (FaultCode::LawAdoptedChecked, &["n1"], |p| {
             p.bound.databases.values_mut().for_each(|d| d.schema = "25".into());
         }),
-        (FaultCode::LawAdoptedJudged, &["n1"], |p| {
+        (FaultCode::LawAdoptedChecked, &["n1"], |p| {
             p.adopt.as_mut().unwrap().finished.values_mut().for_each(|j| j.after = "25".into());
         }),
-        (FaultCode::LawAdoptedJudged, &["n1"], |p| p.adopt.as_mut().unwrap().finished.clear()),
-        (FaultCode::LawAdoptedJudged, &["n1"], |p| *p = without(p, 0)),
-        (FaultCode::LawAdoptedJudged, &["n1"], |p| *p = without(p, 8)),
+        (FaultCode::LawAdoptedChecked, &["n1"], |p| p.adopt.as_mut().unwrap().finished.clear()),
+        (FaultCode::LawAdoptedChecked, &["n1"], |p| *p = without(p, 0)),
+        (FaultCode::LawAdoptedChecked, &["n1"], |p| *p = without(p, 8)),
         (FaultCode::LawAdoptedOldOut, &["n1"], |p| {
             let step = first(p, ActionKind::SwitchRelease);
             (step.after, step.after_all) = (vec![StepId(1)], None);
@@ -365,7 +366,7 @@ fn each_law_of_an_adoption_catches_its_own_damage() {
             p.undo.push(lockkeeper_core::plan::Step { id, after: vec![], after_all: None, ..start });
         }),
         (FaultCode::LawAdoptedOldOut, &[], |p| {
-            let step = first(p, ActionKind::OpenDoor);
+            let step = first(p, ActionKind::Unlock);
             (step.after, step.after_all) = (vec![StepId(1)], None);
         }),
         (FaultCode::LawAdoptedWhole, &["n1"], |p| *p = without(p, 1)),

@@ -3,8 +3,8 @@
 use crate::common::{
     self, SAMPLE,
     drive::{Group, bad, person},
-    night::{Night, code},
     play::{Play, moves, policy},
+    scenario::{Scenario, code},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -45,7 +45,7 @@ fn take(group: &mut Group, advice: &Advice) -> Result<(), TestCaseError> {
         Choice::Exclude { member, powered_off } => Command::Exclude { member, reason, powered_off },
         Choice::ExcludeInstance { instance } => Command::ExcludeInstance { instance, reason },
         Choice::ExcludeBalancer { balancer } => Command::ExcludeBalancer { balancer, reason },
-        Choice::AcceptOwed { key } => Command::AcceptOwed { key, reason },
+        Choice::AcceptChange { key } => Command::AcceptChange { key, reason },
         Choice::Cancel { step } => Command::Cancel { step, reason },
         Choice::RemoveMember { .. } | Choice::Logs { .. } | Choice::Manual => return Ok(()),
     };
@@ -94,26 +94,27 @@ proptest! {
 
 #[test]
 fn a_cancelled_step_halts_although_failures_are_allowed() {
-    let (mut night, ola) = (Night::new(|plan| plan.policy.max_failures = 3), person("ola", Role::Operator));
-    let attempt = night.until(ActionKind::Backup).attempt;
+    let (mut scenario, ola) =
+        (Scenario::new(|plan| plan.policy.max_failures = 3), person("ola", Role::Operator));
+    let attempt = scenario.until(ActionKind::Backup).attempt;
     let cancel = Command::Cancel { step: attempt.step, reason: String::new() };
-    night.group.must(Some(&ola), cancel.clone());
-    night.group.outcome(&attempt, bad(None));
-    assert!(night.halted());
-    assert_eq!(code(&night.group.commit(Some(&ola), cancel)), "LK3043");
-    night.group.must(Some(&ola), Command::Retry { step: attempt.step });
-    night.until(ActionKind::Backup);
-    assert!(!night.rollout().is_cancelled(attempt.step), "the next attempt is not meant");
+    scenario.group.must(Some(&ola), cancel.clone());
+    scenario.group.outcome(&attempt, bad(None));
+    assert!(scenario.halted());
+    assert_eq!(code(&scenario.group.commit(Some(&ola), cancel)), "LK3043");
+    scenario.group.must(Some(&ola), Command::Retry { step: attempt.step });
+    scenario.until(ActionKind::Backup);
+    assert!(!scenario.rollout().is_cancelled(attempt.step), "the next attempt is not meant");
 }
 
 #[test]
 fn a_rollback_does_not_wait_out_a_health_check() {
-    let mut night = Night::new(|_| {});
-    let attempt = night.until(ActionKind::Prove).attempt;
+    let mut scenario = Scenario::new(|_| {});
+    let attempt = scenario.until(ActionKind::Prove).attempt;
     let rollback = Command::Rollback { rollout: attempt.rollout, reason: String::new(), accept_loss: true };
-    night.group.must(Some(&person("ola", Role::Operator)), rollback);
-    assert!(night.rollout().is_cancelled(attempt.step));
-    night.group.outcome(&attempt, bad(None));
-    night.group.work(|_| false);
-    assert_eq!(night.group.state.history[0].status().word(), "restored");
+    scenario.group.must(Some(&person("ola", Role::Operator)), rollback);
+    assert!(scenario.rollout().is_cancelled(attempt.step));
+    scenario.group.outcome(&attempt, bad(None));
+    scenario.group.work(|_| false);
+    assert_eq!(scenario.group.state.history[0].status().word(), "restored");
 }

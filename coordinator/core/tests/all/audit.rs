@@ -14,7 +14,7 @@ use lockkeeper_core::{
 };
 
 /// A whole rollout with rejections in between, as a log.
-fn night() -> Group {
+fn whole_rollout() -> Group {
     let shape =
         Shape { members: 9, witnesses: 1, databases: 1, balancers: 1, postgres: true, process: false };
     let mut group = Group::new(&shape.text());
@@ -58,7 +58,7 @@ fn file(trail: &Trail) -> String {
 
 #[test]
 fn every_command_has_one_entry_with_who_what_when_why_and_the_answer() {
-    let group = night();
+    let group = whole_rollout();
     let (state, trail) = replayed(&group);
     trail.verify(&state.audit).unwrap();
     assert_eq!(trail.entries().len(), group.log.len());
@@ -88,7 +88,7 @@ fn every_command_has_one_entry_with_who_what_when_why_and_the_answer() {
 
 #[test]
 fn a_file_round_trips_and_says_what_it_holds() {
-    let (state, trail) = replayed(&night());
+    let (state, trail) = replayed(&whole_rollout());
     let text = file(&trail);
     let found = verify(text.as_bytes()).unwrap();
     assert_eq!(found.head, state.audit);
@@ -104,7 +104,7 @@ fn a_file_round_trips_and_says_what_it_holds() {
 /// Every byte of every line, changed in two ways: the fault is found, and it is found on its line.
 #[test]
 fn any_changed_byte_is_detected_and_located() {
-    let (_, trail) = replayed(&night());
+    let (_, trail) = replayed(&whole_rollout());
     let text = file(&trail).into_bytes();
     let lines: Vec<&[u8]> = text.split_inclusive(|b| *b == b'\n').collect();
     let (mut flipped, mut whole) = (0_u64, 0_u64);
@@ -153,7 +153,7 @@ fn any_changed_byte_is_detected_and_located() {
 
 #[test]
 fn dropped_doubled_and_swapped_entries_are_detected_and_located() {
-    let (_, trail) = replayed(&night());
+    let (_, trail) = replayed(&whole_rollout());
     let text = file(&trail);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let entries = 1..lines.len() - 1;
@@ -195,7 +195,7 @@ fn dropped_doubled_and_swapped_entries_are_detected_and_located() {
 /// gives it away, so the head is what a second place has to keep.
 #[test]
 fn a_chain_that_was_written_anew_has_another_head() {
-    let (state, trail) = replayed(&night());
+    let (state, trail) = replayed(&whole_rollout());
     let mut forged = Trail::default();
     for (at, entry) in trail.entries().enumerate() {
         let mut entry = entry.as_ref().clone();

@@ -5,8 +5,8 @@ use crate::{
     common::{
         SAMPLE, catalog,
         drive::{BEFORE, Group, bad, person},
-        night::Night,
         observed,
+        scenario::Scenario,
     },
 };
 use lockkeeper_core::{
@@ -16,7 +16,7 @@ use lockkeeper_core::{
     plan::{ActionKind, Observed, Plan, Rehearsed, Strategy, check_fresh, commands, hash},
     rollout::{
         Command, Envelope, Reply, State, apply,
-        authorise::{Refusal, authorise},
+        authorise::{PlanRefusal, authorise},
     },
     time::Millis,
 };
@@ -40,7 +40,7 @@ impl Site {
         Self { state: group.state.clone(), profile, now: observed(&config.spec, version, BEFORE) }
     }
 
-    fn authorise(&self, plan: &Plan) -> Result<(), Refusal> {
+    fn authorise(&self, plan: &Plan) -> Result<(), PlanRefusal> {
         authorise(&self.state, &self.profile, plan, &self.now)
     }
 
@@ -154,10 +154,10 @@ fn of_a_restart_without_a_window_only_the_date_and_forecast_can_be_changed() {
 
 #[test]
 fn of_an_amendment_only_the_forecast_can_be_changed() {
-    let mut night = Night::new(|_| {});
-    let health_check = night.until(ActionKind::Prove);
-    night.group.outcome(&health_check.attempt, bad(None));
-    assert_open(&Site::of(&night.group, "20.6.1"), &night.group.amended(), &["/steps/*/estimate"]);
+    let mut scenario = Scenario::new(|_| {});
+    let health_check = scenario.until(ActionKind::Prove);
+    scenario.group.outcome(&health_check.attempt, bad(None));
+    assert_open(&Site::of(&scenario.group, "20.6.1"), &scenario.group.amended(), &["/steps/*/estimate"]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn a_rehearsal_cannot_shorten_the_limit_of_a_step() {
     plan.steps[0].deadline.hard = Millis::from_secs(80);
     plan.hash = hash(&plan);
     assert!(
-        matches!(site.authorise(&plan), Err(Refusal::NotDerived(report)) if report.has(FaultCode::PlanNotDerived))
+        matches!(site.authorise(&plan), Err(PlanRefusal::NotDerived(report)) if report.has(FaultCode::PlanNotDerived))
     );
 }
 
@@ -192,7 +192,7 @@ fn a_plan_cannot_take_the_name_of_an_earlier_backup() {
     plan.steps[0].estimate.0 += 1;
     plan.hash = hash(&plan);
     let refused = Site::of(&group, "20.6.1").authorise(&plan);
-    assert!(matches!(refused, Err(Refusal::Outdated(rejection)) if rejection.code() == "LK3004"));
+    assert!(matches!(refused, Err(PlanRefusal::Outdated(rejection)) if rejection.code() == "LK3004"));
 }
 
 #[test]

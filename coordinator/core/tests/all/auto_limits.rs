@@ -4,8 +4,8 @@ use crate::{
     common::{
         UNATTENDED_SAMPLE, catalog, cluster,
         drive::{BEFORE, Group},
-        night::main,
         observed, plan, plan_by,
+        scenario::main,
     },
     trial::tried,
 };

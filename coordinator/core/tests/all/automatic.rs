@@ -4,7 +4,7 @@ use crate::common::{
     UNATTENDED_SAMPLE,
     drive::{BEFORE, Group, LOSS, bad, done, good, person},
     member,
-    night::{Night, code, main},
+    scenario::{Scenario, code, main},
 };
 use lockkeeper_core::{
     cluster::read_cluster,
@@ -30,22 +30,22 @@ use lockkeeper_core::{
 
 const POLICY: &str = "[policy]\non_failure = \"rollback\"\nlongest_outage = \"20s\"";
 
-fn night_of(text: &str) -> Night {
+fn scenario_of(text: &str) -> Scenario {
     let mut group = Group::new(text);
     group.approve_and_start(&group.plan("26.5.0"));
-    Night { group }
+    Scenario { group }
 }
 
-fn night() -> Night {
+fn scenario() -> Scenario {
     begun_at(FEATURE)
 }
 
 /// Its log goes on without the choices that 0.5.0 added, which `recovery.rs` shows.
-fn begun_by_0_4() -> Night {
+fn begun_by_0_4() -> Scenario {
     begun_at(UNATTENDED_FEATURE)
 }
 
-fn begun_at(feature: u32) -> Night {
+fn begun_at(feature: u32) -> Scenario {
     let text = UNATTENDED_SAMPLE
         .replace("[policy]", POLICY)
         .replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
@@ -53,72 +53,74 @@ fn begun_at(feature: u32) -> Night {
         format!("{text}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n");
     let mut group = Group::at_level(feature, &text, "");
     group.approve_and_start(&group.plan("26.5.0"));
-    Night { group }
+    Scenario { group }
 }
 
-fn fail(night: &mut Night, kind: ActionKind) -> Assignment {
-    let assignment = night.until(kind);
-    night.group.outcome(&assignment.attempt, bad(None));
+fn fail(scenario: &mut Scenario, kind: ActionKind) -> Assignment {
+    let assignment = scenario.until(kind);
+    scenario.group.outcome(&assignment.attempt, bad(None));
     assignment
 }
 
-fn finish_with(night: &mut Night, kind: ActionKind, value: StepValue, text: &str) {
-    let assignment = night.until(kind);
+fn finish_with(scenario: &mut Scenario, kind: ActionKind, value: StepValue, text: &str) {
+    let assignment = scenario.until(kind);
     let mut result = good(&assignment);
     if let OutcomeResult::Done { outputs, .. } = &mut result {
         outputs.insert(value.of(&main()), text.to_owned());
     }
-    night.group.outcome(&assignment.attempt, result);
+    scenario.group.outcome(&assignment.attempt, result);
 }
 
 /// The database is unlocked, and the first member fails its health check.
-fn unhealthy(mut night: Night) -> Night {
-    finish_with(&mut night, ActionKind::OpenDoor, StepValue::OpenedMark, "0");
-    fail(&mut night, ActionKind::Prove);
-    night
+fn unhealthy(mut scenario: Scenario) -> Scenario {
+    finish_with(&mut scenario, ActionKind::Unlock, StepValue::OpenedMark, "0");
+    fail(&mut scenario, ActionKind::Prove);
+    scenario
 }
 
-fn first_wait(night: &mut Night) -> (Owner, String) {
-    let facts = night.group.facts();
-    let first = why(&night.group.state, &facts).remove(0);
+fn first_wait(scenario: &mut Scenario) -> (Owner, String) {
+    let facts = scenario.group.facts();
+    let first = why(&scenario.group.state, &facts).remove(0);
     (first.owner, first.code)
 }
 
-fn hold_ends(night: &Night) -> bool {
-    night.rollout().holds_for(&member("db1"))[0].halted
+fn hold_ends(scenario: &Scenario) -> bool {
+    scenario.rollout().holds_for(&member("db1"))[0].halted
 }
 
-fn operator(night: &mut Night, command: Command) -> String {
-    code(&night.group.commit(Some(&person("ola", Role::Operator)), command))
+fn operator(scenario: &mut Scenario, command: Command) -> String {
+    code(&scenario.group.commit(Some(&person("ola", Role::Operator)), command))
 }
 
 #[test]
 fn a_failure_of_any_step_before_the_unlock_returns_to_the_old_release() {
-    use ActionKind::{AdmitHolder, Backup, Drain, StageRelease, StopService, SwitchRelease, UpgradeDatabase};
-    for kind in [StageRelease, Drain, StopService, Backup, AdmitHolder, UpgradeDatabase, SwitchRelease] {
-        let mut night = night();
-        fail(&mut night, kind);
-        let (from, migrated) = (night.group.log.len(), night.rollout().no_return().is_some());
-        let facts = night.group.facts();
-        let waits = why(&night.group.state, &facts);
+    use ActionKind::{
+        AdmitMigration, Backup, Drain, StageRelease, StopService, SwitchRelease, UpgradeDatabase,
+    };
+    for kind in [StageRelease, Drain, StopService, Backup, AdmitMigration, UpgradeDatabase, SwitchRelease] {
+        let mut scenario = scenario();
+        fail(&mut scenario, kind);
+        let (from, migrated) = (scenario.group.log.len(), scenario.rollout().no_return().is_some());
+        let facts = scenario.group.facts();
+        let waits = why(&scenario.group.state, &facts);
         assert!(waits.iter().all(|wait| wait.owner != Owner::Person), "{waits:?}");
         assert!(waits.iter().any(|wait| wait.code == "automatic-rollback"), "{waits:?}");
-        assert_eq!(night.ends(), if migrated { "restored" } else { "aborted" }, "{kind}");
-        assert!(night.group.log[from..].iter().all(|(_, envelope)| envelope.actor.is_none()));
-        let view = rollout_view(&night.group.state.history[0]);
+        assert_eq!(scenario.ends(), if migrated { "restored" } else { "aborted" }, "{kind}");
+        assert!(scenario.group.log[from..].iter().all(|(_, envelope)| envelope.actor.is_none()));
+        let view = rollout_view(&scenario.group.state.history[0]);
         assert_eq!(view.automatic_rollback.unwrap().code, "step-failed");
     }
 }
 
 #[test]
 fn it_halts_if_the_policy_says_so() {
-    let mut night = night_of(crate::common::SAMPLE);
-    fail(&mut night, ActionKind::UpgradeDatabase);
-    night.group.work(|_| false);
-    assert_eq!(first_wait(&mut night).0, Owner::Person);
-    let rollout = night.rollout().id;
+    let mut scenario = scenario_of(crate::common::SAMPLE);
+    fail(&mut scenario, ActionKind::UpgradeDatabase);
+    scenario.group.work(|_| false);
+    assert_eq!(first_wait(&mut scenario).0, Owner::Person);
+    let rollout = scenario.rollout().id;
     assert!(matches!(
-        night.group.commit(None, Command::AutoRollback { rollout, obstacle: None }),
+        scenario.group.commit(None, Command::AutoRollback { rollout, obstacle: None }),
         Reply::Rejected(_)
     ));
 }
@@ -126,21 +128,21 @@ fn it_halts_if_the_policy_says_so() {
 #[test]
 fn only_a_modified_database_is_restored_and_requests_stay_held() {
     for (left, restores) in [(BEFORE, false), ("23 as before, but it was written to", true), ("25", true)] {
-        let mut night = night();
-        night.group.left = left.to_owned();
-        fail(&mut night, ActionKind::UpgradeDatabase);
-        let (plan, from) = (night.rollout().plan.clone(), night.group.log.len());
-        assert!(!hold_ends(&night));
-        night.close();
-        assert!(!hold_ends(&night));
-        assert_eq!(night.ends(), "restored");
+        let mut scenario = scenario();
+        scenario.group.left = left.to_owned();
+        fail(&mut scenario, ActionKind::UpgradeDatabase);
+        let (plan, from) = (scenario.rollout().plan.clone(), scenario.group.log.len());
+        assert!(!hold_ends(&scenario));
+        scenario.close();
+        assert!(!hold_ends(&scenario));
+        assert_eq!(scenario.ends(), "restored");
         assert_eq!(
-            done(&night.group, &plan, from).contains(&ActionKind::RestoreDatabase),
+            done(&scenario.group, &plan, from).contains(&ActionKind::RestoreDatabase),
             restores,
             "{left}"
         );
-        let facts = night.group.facts();
-        let notices = errands(&night.group.state, &facts, LogTime(night.group.clock));
+        let facts = scenario.group.facts();
+        let notices = errands(&scenario.group.state, &facts, LogTime(scenario.group.clock));
         let told: Vec<_> =
             notices.iter().map(|errand| (errand.notice.code.as_str(), errand.notice.users)).collect();
         assert_eq!(told, [("automatic-rollback", Users::Served)]);
@@ -149,72 +151,72 @@ fn only_a_modified_database_is_restored_and_requests_stay_held() {
 
 #[test]
 fn a_migration_that_hangs_is_cancelled_at_the_longest_outage() {
-    let mut night = night();
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.clock += 20_000;
-    assert_eq!(night.group.lead(), []);
-    night.group.clock += 1;
-    night.group.lead();
-    assert_eq!(night.rollout().halted().unwrap().code(), "outage-too-long");
-    night.group.lead();
-    assert!(night.rollout().is_cancelled(migration.step.id));
-    assert_eq!(night.group.lead(), [], "it waits for the migration's end");
-    night.group.outcome(&migration.attempt, bad(None));
-    assert_eq!(night.ends(), "restored");
+    let mut scenario = scenario();
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.clock += 20_000;
+    assert_eq!(scenario.group.lead(), []);
+    scenario.group.clock += 1;
+    scenario.group.lead();
+    assert_eq!(scenario.rollout().halted().unwrap().code(), "outage-too-long");
+    scenario.group.lead();
+    assert!(scenario.rollout().is_cancelled(migration.step.id));
+    assert_eq!(scenario.group.lead(), [], "it waits for the migration's end");
+    scenario.group.outcome(&migration.attempt, bad(None));
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
 fn the_longest_outage_ends_with_the_first_admission_and_with_an_operator() {
-    let mut night = night();
-    night.until(ActionKind::Admit);
-    night.group.clock += 21_000;
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = scenario();
+    scenario.until(ActionKind::Admit);
+    scenario.group.clock += 21_000;
+    assert_eq!(scenario.ends(), "completed");
 
-    let mut night = begun_by_0_4();
-    finish_with(&mut night, ActionKind::OpenDoor, StepValue::OpenedMark, "0");
-    night.group.rollback_look = Some(LastLook::Stops("rows".into()));
-    night.group.clock += 21_000;
-    night.group.work(|_| false);
-    assert_eq!(first_wait(&mut night), (Owner::Person, "outage-too-long".into()));
-    assert_eq!(night.resume(), "applied");
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = begun_by_0_4();
+    finish_with(&mut scenario, ActionKind::Unlock, StepValue::OpenedMark, "0");
+    scenario.group.rollback_look = Some(LastLook::Stops("rows".into()));
+    scenario.group.clock += 21_000;
+    scenario.group.work(|_| false);
+    assert_eq!(first_wait(&mut scenario), (Owner::Person, "outage-too-long".into()));
+    assert_eq!(scenario.resume(), "applied");
+    assert_eq!(scenario.ends(), "completed");
 }
 
 #[test]
 fn writes_that_the_hosts_report_leave_every_choice_to_an_operator_in_a_rollout_of_0_4() {
-    let mut night = unhealthy(begun_by_0_4());
-    let facts = night.group.facts();
-    assert!(needs_preview(night.rollout(), &facts));
-    night.group.rollback_look = Some(LastLook::UnderWay);
-    assert_eq!(night.group.lead(), []);
-    night.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
-    night.group.lead();
+    let mut scenario = unhealthy(begun_by_0_4());
+    let facts = scenario.group.facts();
+    assert!(needs_preview(scenario.rollout(), &facts));
+    scenario.group.rollback_look = Some(LastLook::UnderWay);
+    assert_eq!(scenario.group.lead(), []);
+    scenario.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
+    scenario.group.lead();
     // Another leader does not ask again.
-    night.group.rollback_look = None;
-    assert_eq!(night.group.lead(), []);
-    assert!(hold_ends(&night));
-    assert_eq!(rollout_view(night.rollout()).no_automatic_rollback.as_deref(), Some("3 rows"));
-    assert_eq!(first_wait(&mut night).0, Owner::Person);
-    let facts = night.group.facts();
-    let notices = errands(&night.group.state, &facts, LogTime(night.group.clock));
+    scenario.group.rollback_look = None;
+    assert_eq!(scenario.group.lead(), []);
+    assert!(hold_ends(&scenario));
+    assert_eq!(rollout_view(scenario.rollout()).no_automatic_rollback.as_deref(), Some("3 rows"));
+    assert_eq!(first_wait(&mut scenario).0, Owner::Person);
+    let facts = scenario.group.facts();
+    let notices = errands(&scenario.group.state, &facts, LogTime(scenario.group.clock));
     assert_eq!(notices[0].notice.users, Users::NotServed);
     let Some(Status::Halted {
         cause: lockkeeper_core::rollout::command::HaltCause::StepFailed { step, .. },
         ..
-    }) = Some(night.rollout().status())
+    }) = Some(scenario.rollout().status())
     else {
         panic!("it has not halted");
     };
-    assert_eq!(operator(&mut night, Command::Retry { step }), "applied");
-    assert_eq!(night.ends(), "completed");
+    assert_eq!(operator(&mut scenario, Command::Retry { step }), "applied");
+    assert_eq!(scenario.ends(), "completed");
 }
 
 #[test]
 fn files_of_unknown_fate_stop_only_a_rollback_of_members_that_have_served() {
     use lockkeeper_core::{observe::FileFacts, preflight::rollback::obstacle, rollout::rollback::Method};
-    let night = unhealthy(night());
+    let scenario = unhealthy(scenario());
     let mut preview =
-        lockkeeper_core::view::rollback::rollback(&night.group.state, night.rollout(), &[].into());
+        lockkeeper_core::view::rollback::rollback(&scenario.group.state, scenario.rollout(), &[].into());
     preview.problems.clear();
     preview.backups.clear();
     let set_aside = FileFacts { set_aside: vec!["logo.png".into()], ..FileFacts::default() };
@@ -232,78 +234,81 @@ fn files_of_unknown_fate_stop_only_a_rollback_of_members_that_have_served() {
 
 #[test]
 fn a_worker_s_write_stops_the_restore_although_no_user_was_admitted() {
-    let mut night = unhealthy(night());
-    night.group.work(|_| false);
-    assert_eq!(night.rollout().way(), Direction::Restore);
-    assert_eq!(first_wait(&mut night), (Owner::Person, "loss-not-accepted".into()));
-    assert!(hold_ends(&night), "nobody waits for an operator");
+    let mut scenario = unhealthy(scenario());
+    scenario.group.work(|_| false);
+    assert_eq!(scenario.rollout().way(), Direction::Restore);
+    assert_eq!(first_wait(&mut scenario), (Owner::Person, "loss-not-accepted".into()));
+    assert!(hold_ends(&scenario), "nobody waits for an operator");
     assert_eq!(
-        operator(&mut night, Command::Restore { reason: "ok".into(), accept_loss: Some(LOSS) }),
+        operator(&mut scenario, Command::Restore { reason: "ok".into(), accept_loss: Some(LOSS) }),
         "applied"
     );
-    assert_eq!(night.ends(), "restored");
+    assert_eq!(scenario.ends(), "restored");
 
-    let mut night = unhealthy(self::night());
-    finish_with(&mut night, ActionKind::ProveNoWriters, StepValue::Loss, "0");
-    assert_eq!(night.ends(), "restored");
+    let mut scenario = unhealthy(self::scenario());
+    finish_with(&mut scenario, ActionKind::ProveNoWriters, StepValue::Loss, "0");
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
 fn a_site_that_serves_the_new_release_is_not_stopped() {
-    let mut night = night();
-    finish_with(&mut night, ActionKind::OpenDoor, StepValue::OpenedMark, "0");
-    let admission = night.until(ActionKind::Admit);
-    night.group.finish(&admission);
-    fail(&mut night, ActionKind::StartService);
-    night.group.work(|_| false);
-    assert_eq!((night.rollout().way(), first_wait(&mut night).0), (Direction::Forward, Owner::Person));
+    let mut scenario = scenario();
+    finish_with(&mut scenario, ActionKind::Unlock, StepValue::OpenedMark, "0");
+    let admission = scenario.until(ActionKind::Admit);
+    scenario.group.finish(&admission);
+    fail(&mut scenario, ActionKind::StartService);
+    scenario.group.work(|_| false);
+    assert_eq!((scenario.rollout().way(), first_wait(&mut scenario).0), (Direction::Forward, Owner::Person));
 }
 
 #[test]
 fn an_operator_who_has_paused_or_cancelled_decides() {
     for pauses in [true, false] {
-        let mut night = night();
-        let backup = night.until(ActionKind::Backup);
+        let mut scenario = scenario();
+        let backup = scenario.until(ActionKind::Backup);
         let reason = "looking".to_owned();
         let command =
             if pauses { Command::Pause { reason } } else { Command::Cancel { step: backup.step.id, reason } };
-        assert_eq!(operator(&mut night, command), "applied");
-        night.group.outcome(&backup.attempt, bad(None));
-        night.group.work(|_| false);
-        assert_eq!((night.rollout().way(), first_wait(&mut night).0), (Direction::Forward, Owner::Person));
+        assert_eq!(operator(&mut scenario, command), "applied");
+        scenario.group.outcome(&backup.attempt, bad(None));
+        scenario.group.work(|_| false);
+        assert_eq!(
+            (scenario.rollout().way(), first_wait(&mut scenario).0),
+            (Direction::Forward, Owner::Person)
+        );
     }
 }
 
 #[test]
 fn a_rollout_of_0_4_waits_for_a_lost_member_and_continues_when_that_is_back() {
-    let mut night = begun_by_0_4();
-    let holder = night.lose("25");
-    assert_eq!(night.group.lead(), []);
-    assert_eq!(first_wait(&mut night).0, Owner::Person);
-    night.group.up.insert(holder);
-    night.until(ActionKind::StartService);
+    let mut scenario = begun_by_0_4();
+    let migrating_node = scenario.lose("25");
+    assert_eq!(scenario.group.lead(), []);
+    assert_eq!(first_wait(&mut scenario).0, Owner::Person);
+    scenario.group.up.insert(migrating_node);
+    scenario.until(ActionKind::StartService);
     let away = loop {
-        let start = night.until(ActionKind::StartService);
-        if start.attempt.member != night.group.leader {
+        let start = scenario.until(ActionKind::StartService);
+        if start.attempt.member != scenario.group.leader {
             break start.attempt.member;
         }
-        night.group.finish(&start);
+        scenario.group.finish(&start);
     };
-    night.group.up.remove(&away);
-    night.group.clock += 60_000;
-    night.group.lead();
-    assert!(night.halted());
-    assert_eq!(night.ends(), "restored");
+    scenario.group.up.remove(&away);
+    scenario.group.clock += 60_000;
+    scenario.group.lead();
+    assert!(scenario.halted());
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
 fn a_step_of_the_rollback_gets_one_more_attempt() {
-    let mut night = night();
-    fail(&mut night, ActionKind::UpgradeDatabase);
-    fail(&mut night, ActionKind::RestoreDatabase);
-    fail(&mut night, ActionKind::RestoreDatabase);
-    night.group.work(|_| false);
-    assert!(night.halted() && hold_ends(&night));
+    let mut scenario = scenario();
+    fail(&mut scenario, ActionKind::UpgradeDatabase);
+    fail(&mut scenario, ActionKind::RestoreDatabase);
+    fail(&mut scenario, ActionKind::RestoreDatabase);
+    scenario.group.work(|_| false);
+    assert!(scenario.halted() && hold_ends(&scenario));
 }
 
 #[test]
@@ -334,69 +339,69 @@ fn a_rolling_upgrade_switches_back() {
 }
 
 /// An operator has begun the rollback of a failed migration.
-fn rolling_back() -> Night {
-    let mut night = night_of(UNATTENDED_SAMPLE);
-    fail(&mut night, ActionKind::UpgradeDatabase);
-    night.close();
+fn rolling_back() -> Scenario {
+    let mut scenario = scenario_of(UNATTENDED_SAMPLE);
+    fail(&mut scenario, ActionKind::UpgradeDatabase);
+    scenario.close();
     let rollback =
-        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
-    assert_eq!(operator(&mut night, rollback), "applied");
-    night
+        Command::Rollback { rollout: scenario.rollout().id, reason: "bad".into(), accept_loss: false };
+    assert_eq!(operator(&mut scenario, rollback), "applied");
+    scenario
 }
 
 /// An operator's rollback, in which the first member fails its health check.
-fn with_a_bad_member() -> (Night, Assignment) {
-    let mut night = rolling_back();
-    let check = fail(&mut night, ActionKind::Prove);
-    night.group.work(|_| false);
-    (night, check)
+fn with_a_bad_member() -> (Scenario, Assignment) {
+    let mut scenario = rolling_back();
+    let check = fail(&mut scenario, ActionKind::Prove);
+    scenario.group.work(|_| false);
+    (scenario, check)
 }
 
 #[test]
 fn a_bad_member_does_not_keep_the_others_stopped() {
-    let (mut night, check) = with_a_bad_member();
-    let rollout = night.rollout();
+    let (mut scenario, check) = with_a_bad_member();
+    let rollout = scenario.rollout();
     let admitted =
         rollout.plan.restore.iter().filter(|s| s.action.kind() == ActionKind::Admit && rollout.is_done(s.id));
     assert_eq!(admitted.count(), 2);
-    assert!(night.halted());
-    assert_eq!(operator(&mut night, Command::Retry { step: check.step.id }), "applied");
-    assert_eq!(night.ends(), "restored");
+    assert!(scenario.halted());
+    assert_eq!(operator(&mut scenario, Command::Retry { step: check.step.id }), "applied");
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
 fn no_retry_is_advised_while_the_rollback_passes_a_bad_member() {
-    let mut night = rolling_back();
-    let check = fail(&mut night, ActionKind::Prove);
-    assert_eq!(operator(&mut night, Command::Retry { step: check.step.id }), "LK3009");
-    let facts = night.group.facts();
-    assert!(why(&night.group.state, &facts).iter().all(|why| why.owner != Owner::Person));
+    let mut scenario = rolling_back();
+    let check = fail(&mut scenario, ActionKind::Prove);
+    assert_eq!(operator(&mut scenario, Command::Retry { step: check.step.id }), "LK3009");
+    let facts = scenario.group.facts();
+    assert!(why(&scenario.group.state, &facts).iter().all(|why| why.owner != Owner::Person));
 }
 
 #[test]
 fn no_member_starts_beside_one_that_may_still_be_starting() {
-    let mut night = rolling_back();
-    fail(&mut night, ActionKind::StartService);
-    assert!(night.halted());
-    night.group.lead();
-    assert!(night.group.assignments().iter().all(|a| a.step.action.kind() != ActionKind::StartService));
+    let mut scenario = rolling_back();
+    fail(&mut scenario, ActionKind::StartService);
+    assert!(scenario.halted());
+    scenario.group.lead();
+    assert!(scenario.group.assignments().iter().all(|a| a.step.action.kind() != ActionKind::StartService));
 }
 
 #[test]
 fn a_halted_rollback_can_be_amended_and_keeps_what_it_has_done() {
-    let (mut night, check) = with_a_bad_member();
-    let from = night.group.log.len();
-    assert_eq!(code(&night.group.amend(("settle = \"5s\"", "settle = \"6s\""))), "applied");
-    assert_eq!(night.rollout().phase(check.step.id), Some(&StepPhase::Pending));
-    let plan = night.rollout().plan.clone();
+    let (mut scenario, check) = with_a_bad_member();
+    let from = scenario.group.log.len();
+    assert_eq!(code(&scenario.group.amend(("settle = \"5s\"", "settle = \"6s\""))), "applied");
+    assert_eq!(scenario.rollout().phase(check.step.id), Some(&StepPhase::Pending));
+    let plan = scenario.rollout().plan.clone();
     assert_ne!(plan.restore, check.plan.restore);
-    assert_eq!(night.ends(), "restored");
-    let kinds = done(&night.group, &plan, from);
+    assert_eq!(scenario.ends(), "restored");
+    let kinds = done(&scenario.group, &plan, from);
     assert!(!kinds.contains(&ActionKind::RestoreDatabase), "{kinds:?}");
     assert_eq!(kinds.iter().filter(|kind| **kind == ActionKind::Admit).count(), 1, "{kinds:?}");
 }
 
-fn scheduled() -> (Night, Plan) {
+fn scheduled() -> (Scenario, Plan) {
     let mut group = Group::new(UNATTENDED_SAMPLE);
     let plan = group.plan("26.5.0");
     let approve = Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None };
@@ -406,25 +411,25 @@ fn scheduled() -> (Night, Plan) {
     assert_eq!(apply.feature(), UNATTENDED_FEATURE);
     group.must(Some(&person("ola", Role::Operator)), apply);
     group.work(|_| false);
-    (Night { group }, plan)
+    (Scenario { group }, plan)
 }
 
 #[test]
 fn before_its_start_time_a_rollout_only_stages() {
-    let (mut night, plan) = scheduled();
-    night.group.clock += 59_999;
-    night.group.work(|_| false);
-    assert_eq!(done(&night.group, &plan, 0), [ActionKind::StageRelease; 3]);
-    assert_eq!(first_wait(&mut night), (Owner::Rollout, "start-time".into()));
-    night.group.clock += 1;
-    night.until(ActionKind::Backup);
-    night.group.clock += 2 * 3_600_000;
-    assert_eq!(night.ends(), "completed");
+    let (mut scenario, plan) = scheduled();
+    scenario.group.clock += 59_999;
+    scenario.group.work(|_| false);
+    assert_eq!(done(&scenario.group, &plan, 0), [ActionKind::StageRelease; 3]);
+    assert_eq!(first_wait(&mut scenario), (Owner::Rollout, "start-time".into()));
+    scenario.group.clock += 1;
+    scenario.until(ActionKind::Backup);
+    scenario.group.clock += 2 * 3_600_000;
+    assert_eq!(scenario.ends(), "completed");
 
-    let (mut night, _) = scheduled();
-    night.group.clock += 60_001 + 3_600_000;
-    night.group.work(|_| false);
-    assert_eq!(first_wait(&mut night), (Owner::Person, "start-time".into()));
+    let (mut scenario, _) = scheduled();
+    scenario.group.clock += 60_001 + 3_600_000;
+    scenario.group.work(|_| false);
+    assert_eq!(first_wait(&mut scenario), (Owner::Person, "start-time".into()));
 }
 
 #[test]
@@ -452,7 +457,7 @@ fn the_member_of_the_trial_migrates_even_if_it_would_have_taken_the_backup() {
         let trial = Trial { on: member(name), ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) };
         group.must(None, Command::TrialEnded { database: main(), trial: Box::new(trial) });
         group.approve_and_start(&group.plan("26.5.0"));
-        assert_eq!(Night { group }.until(ActionKind::UpgradeDatabase).attempt.member, member(name));
+        assert_eq!(Scenario { group }.until(ActionKind::UpgradeDatabase).attempt.member, member(name));
     }
 }
 

@@ -75,7 +75,7 @@ fn a_health_url_fails_from_the_committed_old_state_until_the_admission() {
     let drained = Some((attempt.token, true));
     let captured =
         crate::common::drive::original(&assigned(&group, ActionKind::Drain).unwrap().step.action).to_owned();
-    group.must(None, Command::OwedIntent { attempt, captured });
+    group.must(None, Command::RecordChange { attempt, captured });
     advance(&mut group, ActionKind::Admit, drained);
     let admitted = Some((assigned(&group, ActionKind::Admit).unwrap().attempt.token, false));
     assert_eq!(order(&group), admitted);

@@ -6,7 +6,7 @@ use crate::common::{
     member,
 };
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     fault::{FaultCode, Report},
     identity::Role,
     ids::DatabaseName,
@@ -177,10 +177,10 @@ fn a_clean_up_knows_where_the_server_keeps_its_copies() {
     assert_eq!(targets(&group).len(), 1, "a failed database is dropped there too");
     // A plan that 0.3.0 made named the server only for a copy.
     group.state.trust.feature_floor = LEFT_FEATURE - 1;
-    for (method, needed) in [(WayBack::Dump, 0), (WayBack::Copy, 1)] {
+    for (method, needed) in [(BackupMethod::Dump, 0), (BackupMethod::Copy, 1)] {
         for rollout in &mut group.state.history {
             let plan = Arc::make_mut(&mut Arc::make_mut(rollout).plan);
-            plan.targets.databases.values_mut().for_each(|spec| spec.way_back = method.clone());
+            plan.targets.databases.values_mut().for_each(|spec| spec.backup_method = method.clone());
         }
         assert_eq!(targets(&group).len(), needed, "{method:?}");
     }

@@ -69,7 +69,7 @@ fn the_copy_does_not_wait_for_the_window_and_does_not_begin_the_rollout() {
     assert!(matches!(places(&plan)[..], [0, _]), "{:?}", places(&plan));
     group.approve_and_start(&plan);
     let (hours, again) = (|n: u64| Millis(n * 3_600_000), Millis(86_400_000));
-    for too_late in [Hours::Shut { again }, Hours::Open { left: hours(7), begin: Millis(0), again }] {
+    for too_late in [Hours::Closed { again }, Hours::Open { left: hours(7), begin: Millis(0), again }] {
         group.hours = Some(too_late);
         group.work(|_| false);
         assert_eq!(done(&group, &plan, 0), [ActionKind::CopyFiles]);

@@ -2,7 +2,7 @@
 
 use crate::common::{cluster, drive::BEFORE, observed, plan};
 use lockkeeper_core::{
-    cluster::{ClusterSpec, OnFailure, WayBack},
+    cluster::{BackupMethod, ClusterSpec, OnFailure},
     plan::{ActionKind, Plan},
 };
 
@@ -55,7 +55,7 @@ fn a_file_without_a_policy_behaves_as_that_of_discover() {
     assert_eq!(spec.policy, cluster(&format!("{FILE}{written}")).policy);
     assert_eq!(spec.policy, cluster(&format!("{FILE}[policy]")).policy);
     assert_eq!((spec.policy.on_failure, spec.policy.keep_upgrades), (OnFailure::Rollback, None));
-    assert!(spec.databases.values().all(|database| database.way_back == WayBack::Auto));
+    assert!(spec.databases.values().all(|database| database.backup_method == BackupMethod::Auto));
     assert_eq!(cluster(&format!("{FILE}[policy]\nfour_eyes = true")).policy.approvals, 1);
 }
 

@@ -4,7 +4,7 @@ use crate::common::{
     SAMPLE,
     drive::person,
     member,
-    night::{Night, code, main},
+    scenario::{Scenario, code, main},
 };
 use lockkeeper_core::{
     guard::drift::{present, refused},
@@ -42,30 +42,31 @@ fn a_refusal_is_announced_until_an_operator_accepts_release_and_schema() {
     assert!(SAMPLE.contains("after = \"26\""));
     // A later migration, and the old release on the new schema.
     for (version, schema) in [("26.5.0", "27"), ("20.6.1", "26")] {
-        let mut night = Night::new(|_| {});
+        let mut scenario = Scenario::new(|_| {});
         let changed = looks([version; 3], schema);
-        let (version, schemas) = present(&night.group.state, &changed).unwrap();
+        let (version, schemas) = present(&scenario.group.state, &changed).unwrap();
         let accept = Command::AcceptSchema { version, schemas, reason: "hotfix".into() };
-        let say =
-            |night: &mut Night, role| code(&night.group.commit(Some(&person("ola", role)), accept.clone()));
-        assert_eq!(say(&mut night, Role::Operator), "LK3028", "during a rollout");
-        assert_eq!(night.ends(), "completed");
-        assert_eq!(refused(&night.group.state, &looks(["26.5.0"; 3], "26")), []);
-        assert_eq!(refused(&night.group.state, &changed).len(), 3);
-        assert_eq!(say(&mut night, Role::Viewer), "LK3027");
-        assert_eq!(say(&mut night, Role::Operator), "applied");
-        assert_eq!(refused(&night.group.state, &changed), []);
-        assert_eq!(refused(&night.group.state, &looks(["26.5.0"; 3], "28")).len(), 3, "only that pair");
+        let say = |scenario: &mut Scenario, role| {
+            code(&scenario.group.commit(Some(&person("ola", role)), accept.clone()))
+        };
+        assert_eq!(say(&mut scenario, Role::Operator), "LK3028", "during a rollout");
+        assert_eq!(scenario.ends(), "completed");
+        assert_eq!(refused(&scenario.group.state, &looks(["26.5.0"; 3], "26")), []);
+        assert_eq!(refused(&scenario.group.state, &changed).len(), 3);
+        assert_eq!(say(&mut scenario, Role::Viewer), "LK3027");
+        assert_eq!(say(&mut scenario, Role::Operator), "applied");
+        assert_eq!(refused(&scenario.group.state, &changed), []);
+        assert_eq!(refused(&scenario.group.state, &looks(["26.5.0"; 3], "28")).len(), 3, "only that pair");
     }
 }
 
 #[test]
 fn nothing_is_accepted_while_members_differ_or_are_silent() {
-    let night = Night::new(|_| {});
-    assert!(present(&night.group.state, &looks(["26.5.0", "26.5.0", "20.6.1"], "26")).is_err());
+    let scenario = Scenario::new(|_| {});
+    assert!(present(&scenario.group.state, &looks(["26.5.0", "26.5.0", "20.6.1"], "26")).is_err());
     let mut silent = looks(["26.5.0"; 3], "26");
     silent.insert(member("n2"), Err("no answer".into()));
-    assert!(present(&night.group.state, &silent).is_err());
+    assert!(present(&scenario.group.state, &silent).is_err());
 }
 
 pub fn change(subject: &str, code: &str) -> SiteChange {
@@ -75,9 +76,9 @@ pub fn change(subject: &str, code: &str) -> SiteChange {
 
 #[test]
 fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
-    let mut night = Night::new(|_| {});
-    let during = epoch(&night.group.state);
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = Scenario::new(|_| {});
+    let during = epoch(&scenario.group.state);
+    assert_eq!(scenario.ends(), "completed");
     let told = |epoch: &str, readings: [(&str, u64); 2]| {
         let sighting = |(name, (schema, age)): (&str, (&str, u64))| {
             let changes = vec![change("front", SiteChange::BALANCER_LOST)];
@@ -93,10 +94,10 @@ fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
             )
         };
         let sightings = ["n1", "n2"].into_iter().zip(readings).map(sighting).collect();
-        let all = reported(&night.group.state, &sightings).into_iter();
+        let all = reported(&scenario.group.state, &sightings).into_iter();
         all.map(|change| format!("{} {} {}", change.subject, change.code, change.age.0)).collect::<Vec<_>>()
     };
-    let now = epoch(&night.group.state);
+    let now = epoch(&scenario.group.state);
     assert_eq!(told(&now, [("27", 9), ("26", 2)]), ["front LK8028 9"]);
     assert_eq!(told(&now, [("26", 9), ("27", 2)]), ["front LK8028 9", "n1 LK8025 9", "n2 LK8025 9"]);
     assert_eq!(told(&during, [("27", 9), ("27", 2)]), [""; 0]);
@@ -104,11 +105,11 @@ fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
 
 #[test]
 fn a_drained_member_may_serve_once_its_balancer_no_longer_obeys() {
-    let mut night = Night::new(|_| {});
-    night.until(ActionKind::Admit);
-    let facts = night.group.facts();
+    let mut scenario = Scenario::new(|_| {});
+    scenario.until(ActionKind::Admit);
+    let facts = scenario.group.facts();
     let mut view =
-        status(&night.group.state, crate::page::stamp(&night.group), &[], &Default::default(), &facts);
+        status(&scenario.group.state, crate::page::stamp(&scenario.group), &[], &Default::default(), &facts);
     let rollout = view.rollout.clone().unwrap();
     assert_eq!(users(&view, &rollout), Users::NotServed);
     view.changes.push(change("front", SiteChange::BALANCER_LOST));

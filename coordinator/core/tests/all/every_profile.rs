@@ -4,8 +4,9 @@ use crate::{
     common::{
         catalog, cluster,
         drive::{BEFORE, Group, bad, person},
-        night::Night,
-        observed, plan, plan_by, plan_from, version,
+        observed, plan, plan_by, plan_from,
+        scenario::Scenario,
+        version,
     },
     linux,
     products::shipped,
@@ -74,13 +75,13 @@ impl Site {
     }
 
     /// Its log is checked by the oracle when it is dropped.
-    fn start(&self, plan: Plan) -> Night {
+    fn start(&self, plan: Plan) -> Scenario {
         let mut group = Group::new(&self.text);
         group.approve_and_start(&group.bound_here(plan));
-        Night { group }
+        Scenario { group }
     }
 
-    fn offline(&self) -> Night {
+    fn offline(&self) -> Scenario {
         self.start(self.plan(Strategy::Offline).unwrap_or_else(|report| panic!("{report}")))
     }
 }
@@ -90,9 +91,9 @@ fn upgrade(site: Site) -> bool {
 }
 
 fn same_schema(site: Site) -> bool {
-    let mut night = site.with_one_schema().offline();
-    night.group.left = BEFORE.to_owned();
-    night.ends() == "completed"
+    let mut scenario = site.with_one_schema().offline();
+    scenario.group.left = BEFORE.to_owned();
+    scenario.ends() == "completed"
 }
 
 fn rolling(site: Site) -> bool {
@@ -108,24 +109,24 @@ fn rolling(site: Site) -> bool {
 
 fn automatic_rollback(mut site: Site) -> bool {
     site.spec.policy.on_failure = OnFailure::Rollback;
-    let mut night = site.offline();
-    night.group.left = "25".to_owned();
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.outcome(&migration.attempt, bad(None));
-    night.ends() == "restored"
+    let mut scenario = site.offline();
+    scenario.group.left = "25".to_owned();
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.outcome(&migration.attempt, bad(None));
+    scenario.ends() == "restored"
 }
 
 fn rollback_after_completion(site: Site) -> bool {
-    let mut night = site.offline();
-    let rollout = night.rollout().id;
-    assert_eq!(night.ends(), "completed");
-    let state = &night.group.state;
+    let mut scenario = site.offline();
+    let rollout = scenario.rollout().id;
+    assert_eq!(scenario.ends(), "completed");
+    let state = &scenario.group.state;
     let (plan, _) = approval_subject(state, candidate(state, Some(&version(site.from))).unwrap());
     let approve = Command::Approve { plan, reference: String::new(), credential: None };
-    night.group.must(Some(&person("bea", Role::Approver)), approve);
+    scenario.group.must(Some(&person("bea", Role::Approver)), approve);
     let back = Command::Rollback { rollout, reason: "bad release".into(), accept_loss: true };
-    night.group.must(Some(&person("ola", Role::Operator)), back);
-    night.ends() == "restored"
+    scenario.group.must(Some(&person("ola", Role::Operator)), back);
+    scenario.ends() == "restored"
 }
 
 fn can_be_tried(site: Site) -> bool {

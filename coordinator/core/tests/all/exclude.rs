@@ -11,12 +11,12 @@ use lockkeeper_core::{
     identity::Role,
     ids::{Attempt, BalancerName, MemberName},
     lint::lint,
-    plan::{Action, ActionKind, Glyphs, OwedKey, Plan, Strategy},
+    plan::{Action, ActionKind, ChangeKey, Glyphs, Plan, Strategy},
     rollout::{
         Command, Rejection, Reply, Rollout, Status, StepPhase,
         command::BlockedReport,
         late_stop,
-        state::{GrantState, OwedState},
+        state::{GrantState, RevertState},
         why,
     },
 };
@@ -60,7 +60,7 @@ pub fn phase(rollout: &Rollout, kind: ActionKind, target: &str) -> StepPhase {
     rollout.steps[&step.unwrap().id].phase.clone()
 }
 
-fn rejected(reply: &Reply) -> &str {
+fn rejected(reply: &Reply) -> String {
     match reply {
         Reply::Rejected(Rejection::CannotExclude { reason, .. }) => reason.sentence(),
         other => panic!("{other:?}"),
@@ -91,8 +91,8 @@ fn who_is_lost_is_left_out_and_comes_back_through_an_upgrade_of_its_own() {
     ] {
         assert_eq!(phase(done, kind, target), StepPhase::NotNeeded, "{kind} {target}");
     }
-    let answered = OwedState::Accepted { by: "ola".into(), reason: "its disk died".into() };
-    assert_eq!(done.owed[&OwedKey("front/n2".into())].state, answered);
+    let answered = RevertState::Accepted { by: "ola".into(), reason: "its disk died".into() };
+    assert_eq!(done.temporary_changes[&ChangeKey("front/n2".into())].state, answered);
     assert!(done.events.iter().any(|e| e.kind.to_string().contains("n2 is excluded by ola: its disk died")));
     assert_eq!(group.state.excluded[&member("n2")].version, Some(version("20.6.1")));
 
@@ -165,8 +165,8 @@ fn who_was_let_in_is_taken_out_again() {
     play(&mut group, |_| false);
     assert!(matches!(rollout(&group).status(), Status::Completed { .. }), "{:?}", rollout(&group).status());
     assert!(matches!(drain(&group), StepPhase::Done { .. }));
-    let owed = &rollout(&group).owed[&OwedKey(format!("front/{first}"))].state;
-    assert!(matches!(owed, OwedState::Accepted { .. }), "{owed:?}");
+    let change = &rollout(&group).temporary_changes[&ChangeKey(format!("front/{first}"))].state;
+    assert!(matches!(change, RevertState::Accepted { .. }), "{change:?}");
 }
 
 #[test]
@@ -189,12 +189,12 @@ fn who_cannot_be_missed_stays() {
 
     let open = |g: &Group| rollout(g).grants.values().any(|grant| grant.state == GrantState::Open);
     play(&mut group, open);
-    let holder: MemberName = rollout(&group).grants.values().next().unwrap().member.clone();
-    let held = group.commit(Some(&ada), exclude(holder.as_str()));
+    let migrating_node: MemberName = rollout(&group).grants.values().next().unwrap().member.clone();
+    let held = group.commit(Some(&ada), exclude(migrating_node.as_str()));
     assert!(rejected(&held).contains("holds the grant of main"), "{held:?}");
 
     let others: Vec<MemberName> =
-        ["n1", "n2", "n3"].map(member).into_iter().filter(|m| *m != holder).collect();
+        ["n1", "n2", "n3"].map(member).into_iter().filter(|m| *m != migrating_node).collect();
     play(&mut group, |g| !open(g) && g.assignments().is_empty());
     let exclude = |member: &MemberName| cut_off(member.as_str());
     group.must(Some(&ola), exclude(&others[0]));
@@ -203,7 +203,7 @@ fn who_cannot_be_missed_stays() {
     let floor = group.commit(Some(&ola), exclude(&others[1]));
     assert!(rejected(&floor).contains("an operator alone may go down to 2"), "{floor:?}");
     group.must(Some(&ada), exclude(&others[1]));
-    let last = group.commit(Some(&ada), exclude(&holder));
+    let last = group.commit(Some(&ada), exclude(&migrating_node));
     assert!(rejected(&last).contains("the last member"), "{last:?}");
     let include =
         group.commit(Some(&ola), Command::Include { member: others[0].clone(), reason: "r".into() });
@@ -307,7 +307,7 @@ fn who_was_excluded_before_is_stopped_from_the_point_of_no_return() {
 
 /// The old release of a member that nobody could stop would write into the new schema.
 #[test]
-fn an_upgraded_database_stays_shut_while_who_is_left_out_may_run() {
+fn an_upgraded_database_stays_locked_out_while_who_is_left_out_may_run() {
     let ola = person("ola", Role::Operator);
     let held = |group: &mut Group| {
         let facts = group.facts();
@@ -321,7 +321,7 @@ fn an_upgraded_database_stays_shut_while_who_is_left_out_may_run() {
         group.must(Some(&ola), cut_off("n2"));
         play(&mut group, |_| false);
         assert!(rollout(&group).no_return().is_some(), "the others are upgraded");
-        assert_eq!(phase(rollout(&group), ActionKind::OpenDoor, "main"), StepPhase::Pending);
+        assert_eq!(phase(rollout(&group), ActionKind::Unlock, "main"), StepPhase::Pending);
         let remedy = held(&mut group).expect("it says what it waits for");
         assert!(remedy.contains("lockkeeper exclude n2 --powered-off --reason R"), "{remedy}");
         group.up.insert(member("n2"));
@@ -349,7 +349,7 @@ fn an_upgraded_database_stays_shut_while_who_is_left_out_may_run() {
 
 /// Whoever upgraded the database by hand passed the point of no return there.
 #[test]
-fn an_adopted_database_stays_shut_as_well() {
+fn an_adopted_database_stays_locked_out_as_well() {
     let ola = person("ola", Role::Operator);
     let spec = cluster(SAMPLE);
     let mut group = Group::new(SAMPLE);
@@ -360,7 +360,7 @@ fn an_adopted_database_stays_shut_as_well() {
     play(&mut group, |_| false);
     group.must(Some(&ola), cut_off("n2"));
     play(&mut group, |_| false);
-    assert_eq!(phase(rollout(&group), ActionKind::OpenDoor, "main"), StepPhase::Pending);
+    assert_eq!(phase(rollout(&group), ActionKind::Unlock, "main"), StepPhase::Pending);
     assert!(late_stop(&group.state, &member("n2"), None, Attempt(7)).is_some());
     group.must(None, Command::LateStop { member: member("n2") });
     play(&mut group, |_| false);
@@ -386,7 +386,7 @@ fn who_was_let_start_again_is_waited_for_anew() {
     let made = group.bound_here(plan(&spec, &seen, "26.5.0").unwrap_or_else(|r| panic!("{r}")).0);
     group.approve_and_start(&made);
     play(&mut group, |_| false);
-    assert_eq!(phase(rollout(&group), ActionKind::OpenDoor, "main"), StepPhase::Pending);
+    assert_eq!(phase(rollout(&group), ActionKind::Unlock, "main"), StepPhase::Pending);
     group.must(Some(&ola), exclude("n2"));
     play(&mut group, |_| false);
     assert!(matches!(rollout(&group).status(), Status::Completed { .. }), "{:?}", rollout(&group).status());
@@ -434,7 +434,7 @@ fn a_rolling_plan_goes_on_past_the_one_that_died() {
 
 /// Who is left out may run still: its sessions are a stranger's, and people are told whose they may be.
 #[test]
-fn a_strangers_address_is_permitted_and_handed_on() {
+fn an_unknown_clients_address_is_permitted_and_handed_on() {
     let ola = person("ola", Role::Operator);
     let mut group = started(|g| g.plan("26.5.0"));
     group.must(Some(&ola), exclude("n2"));

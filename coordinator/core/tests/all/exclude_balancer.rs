@@ -10,8 +10,8 @@ use crate::{
 use lockkeeper_core::{
     identity::Role,
     ids::BalancerName,
-    plan::{ActionKind, OwedKey},
-    rollout::{Command, Rejection, Reply, Status, StepPhase, state::OwedState, why},
+    plan::{ActionKind, ChangeKey},
+    rollout::{Command, Rejection, Reply, Status, StepPhase, state::RevertState, why},
 };
 
 /// Of a pair of balancers one burns out when its members are to be let in again: the other one serves them all.
@@ -57,7 +57,7 @@ fn a_balancer_that_is_gone_for_good_is_left_out() {
     for name in ["n1", "n2", "n3"] {
         assert!(matches!(phase(done, ActionKind::Admit, &format!("front/{name}")), StepPhase::Done { .. }));
         assert_eq!(phase(done, ActionKind::Admit, &format!("spare/{name}")), StepPhase::NotNeeded);
-        let answered = OwedState::Accepted { by: "ola".into(), reason: "its host burnt out".into() };
-        assert_eq!(done.owed[&OwedKey(format!("spare/{name}"))].state, answered);
+        let answered = RevertState::Accepted { by: "ola".into(), reason: "its host burnt out".into() };
+        assert_eq!(done.temporary_changes[&ChangeKey(format!("spare/{name}"))].state, answered);
     }
 }

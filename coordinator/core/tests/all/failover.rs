@@ -2,7 +2,7 @@
 
 use crate::common::{
     drive::{good, original, person},
-    night::{Night, code, main, resuming},
+    scenario::{Scenario, code, main, resuming},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -19,7 +19,7 @@ use lockkeeper_core::{
 };
 
 struct Site {
-    night: Night,
+    scenario: Scenario,
     /// The fencing table after each write on the primary.
     log: Vec<Fence>,
     /// How much of it the standby has, once it is cut off.
@@ -37,9 +37,9 @@ impl Site {
     }
 
     fn of_builds(feature: u32, kind: ActionKind) -> Self {
-        let night = Night::of_builds(feature, resuming);
+        let scenario = Scenario::of_builds(feature, resuming);
         let mut site = Self {
-            night,
+            scenario,
             log: vec![Fence::default()],
             cut_at: None,
             timeline: 1,
@@ -74,8 +74,8 @@ impl Site {
     fn write(&mut self, assignment: &Assignment) {
         let (mut fence, token) = (self.seen().fence, Some(assignment.attempt.token));
         let kind = assignment.step.action.kind();
-        if matches!(kind, ActionKind::ShutDoor | ActionKind::RestoreDatabase | ActionKind::OpenDoor) {
-            (fence.door, fence.locked) = (token, kind != ActionKind::OpenDoor);
+        if matches!(kind, ActionKind::LockOut | ActionKind::RestoreDatabase | ActionKind::Unlock) {
+            (fence.lockout, fence.locked) = (token, kind != ActionKind::Unlock);
         } else if kind == ActionKind::CloseGrant {
             fence.ended = token;
         } else if assignment.step.grant.is_some() {
@@ -86,20 +86,20 @@ impl Site {
 
     fn run_until(&mut self, stop: Option<ActionKind>) {
         for _ in 0..200 {
-            self.night.group.lead();
-            for assignment in self.night.group.assignments() {
+            self.scenario.group.lead();
+            for assignment in self.scenario.group.assignments() {
                 let action = &assignment.step.action;
                 if Some(action.kind()) == stop {
                     return;
                 }
                 self.done.push(action.kind());
                 if action.on_database().is_none() || !assignment.wanted {
-                    self.night.group.finish(&assignment);
+                    self.scenario.group.finish(&assignment);
                     continue;
                 }
-                if assignment.step.owes.is_some() {
+                if assignment.step.makes_change.is_some() {
                     let (attempt, captured) = (assignment.attempt.clone(), original(action).to_owned());
-                    self.night.group.commit(None, Command::OwedIntent { attempt, captured });
+                    self.scenario.group.commit(None, Command::RecordChange { attempt, captured });
                 }
                 self.write(&assignment);
                 let mut result = good(&assignment);
@@ -109,18 +109,18 @@ impl Site {
                         serde_json::to_string(&self.seen()).unwrap(),
                     );
                 }
-                self.night.group.outcome(&assignment.attempt, result);
+                self.scenario.group.outcome(&assignment.attempt, result);
             }
         }
         assert_eq!(stop, None, "it is never handed out");
     }
 
     fn report(&self) -> Command {
-        let rollout = self.night.rollout();
+        let rollout = self.scenario.rollout();
         Command::DatabaseObserved {
             rollout: rollout.id,
             database: main(),
-            member: self.night.group.leader.clone(),
+            member: self.scenario.group.leader.clone(),
             revision: rollout.databases[&main()].revision,
             seen: Box::new(self.seen()),
         }
@@ -128,7 +128,7 @@ impl Site {
 
     fn observe(&mut self) {
         let report = self.report();
-        self.night.group.must(None, report);
+        self.scenario.group.must(None, report);
     }
 
     fn promote(&mut self) {
@@ -139,7 +139,7 @@ impl Site {
 
     fn exclude(&mut self, instance: &str) -> String {
         let command = Command::ExcludeInstance { instance: instance.into(), reason: "powered off".into() };
-        code(&self.night.group.commit(Some(&person("ola", Role::Operator)), command))
+        code(&self.scenario.group.commit(Some(&person("ola", Role::Operator)), command))
     }
 
     /// How often a step of this kind has run by the time that nothing moves any more.
@@ -149,20 +149,20 @@ impl Site {
     }
 
     fn asks_a_person(&mut self) -> bool {
-        let facts = self.night.group.facts();
-        why(&self.night.group.state, &facts).iter().any(|wait| wait.owner == Owner::Person)
+        let facts = self.scenario.group.facts();
+        why(&self.scenario.group.state, &facts).iter().any(|wait| wait.owner == Owner::Person)
     }
 
     fn is_completed(&mut self) -> bool {
         self.run_until(None);
-        self.night.group.state.history.back().is_some_and(|past| past.status().word() == "completed")
+        self.scenario.group.state.history.back().is_some_and(|past| past.status().word() == "completed")
     }
 }
 
 #[test]
 fn users_return_only_when_the_standby_has_the_migration() {
     let mut site = Site::cut_before(ActionKind::CloseGrant);
-    assert_eq!((site.times(ActionKind::OpenDoor), site.times(ActionKind::Admit)), (0, 0));
+    assert_eq!((site.times(ActionKind::Unlock), site.times(ActionKind::Admit)), (0, 0));
     assert!(!site.asks_a_person());
     site.cut_at = None;
     site.observe();
@@ -171,9 +171,9 @@ fn users_return_only_when_the_standby_has_the_migration() {
 
 #[test]
 fn a_dead_standby_holds_the_migration_until_it_is_excluded() {
-    let mut site = Site::cut_before(ActionKind::ShutDoor);
+    let mut site = Site::cut_before(ActionKind::LockOut);
     assert_eq!(site.times(ActionKind::UpgradeDatabase), 0);
-    site.night.group.clock += 21_000;
+    site.scenario.group.clock += 21_000;
     site.observe();
     assert!(site.asks_a_person());
     assert_eq!(site.exclude("sprae"), "LK3035");
@@ -192,7 +192,7 @@ fn a_dead_server_is_excluded_once_by_its_address_or_its_slot() {
         (FEATURE, &[LISTED, "pg2", "pg3"], LISTED, &[], false),
         (HISTORY_FEATURE, &[LISTED, "pg2"], LISTED, &[], false),
     ] {
-        let mut site = Site::of_builds(feature, ActionKind::ShutDoor);
+        let mut site = Site::of_builds(feature, ActionKind::LockOut);
         (site.cut_at, site.dead) = (None, before.to_vec());
         assert_eq!(site.times(ActionKind::UpgradeDatabase), 0);
         assert_eq!(site.exclude(excluded), "applied");
@@ -203,16 +203,16 @@ fn a_dead_server_is_excluded_once_by_its_address_or_its_slot() {
 
 #[test]
 fn a_lost_lockout_is_put_back_before_the_backup_is_taken_again() {
-    let mut site = Site::cut_before(ActionKind::ShutDoor);
+    let mut site = Site::cut_before(ActionKind::LockOut);
     assert_eq!(site.times(ActionKind::Backup), 1);
-    let token = site.seen().fence.door;
+    let token = site.seen().fence.lockout;
     site.promote();
     assert_eq!(site.times(ActionKind::Backup), 1);
-    assert_eq!(loss(site.night.rollout()), Loss::Uncounted);
-    assert!(rollout_view(site.night.rollout()).failovers["main"].contains("db2"));
+    assert_eq!(loss(site.scenario.rollout()), Loss::Uncounted);
+    assert!(rollout_view(site.scenario.rollout()).failovers["main"].contains("db2"));
 
-    let repair = watch::repair(site.night.rollout(), &main(), &site.night.group.leader).unwrap();
-    assert_eq!((repair.step.action.kind(), Some(repair.attempt.token)), (ActionKind::ShutDoor, token));
+    let repair = watch::repair(site.scenario.rollout(), &main(), &site.scenario.group.leader).unwrap();
+    assert_eq!((repair.step.action.kind(), Some(repair.attempt.token)), (ActionKind::LockOut, token));
     site.write(&repair);
     site.observe();
     assert_eq!((site.times(ActionKind::Backup), site.times(ActionKind::UpgradeDatabase)), (2, 1));
@@ -224,19 +224,19 @@ fn a_migration_whose_end_is_lost_is_neither_finished_nor_resumed() {
     let mut site = Site::cut_before(ActionKind::CloseGrant);
     site.run_until(None);
     site.promote();
-    assert_eq!(site.times(ActionKind::OpenDoor), 0);
-    assert!(site.night.halted());
-    assert_eq!(site.night.takeover(None), "LK3019");
-    assert_eq!(site.night.restore_first(), "applied");
+    assert_eq!(site.times(ActionKind::Unlock), 0);
+    assert!(site.scenario.halted());
+    assert_eq!(site.scenario.takeover(None), "LK3019");
+    assert_eq!(site.scenario.restore_first(), "applied");
 }
 
 #[test]
 fn a_late_report_does_not_replace_a_newer_one() {
-    let mut site = Site::cut_before(ActionKind::ShutDoor);
+    let mut site = Site::cut_before(ActionKind::LockOut);
     site.run_until(Some(ActionKind::ProveBackup));
     let late = site.report();
     site.run_until(None);
-    let before = site.night.rollout().databases.clone();
-    site.night.group.must(None, late);
-    assert_eq!(site.night.rollout().databases, before);
+    let before = site.scenario.rollout().databases.clone();
+    site.scenario.group.must(None, late);
+    assert_eq!(site.scenario.rollout().databases, before);
 }

@@ -6,7 +6,7 @@ use crate::common::{
     drive::{Group, person},
 };
 use lockkeeper_core::{
-    guard::{Databases, Learnt, Standing, fit, out_of_step, pairs, standing},
+    guard::{Databases, Learnt, MemberStanding, fit, out_of_step, pairs, standing},
     identity::Role,
     ids::{DatabaseName, MemberName, StepId},
     plan::{Action, Plan},
@@ -18,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The standing of every member by the commands alone: no view, no record, no step's state.
 #[derive(Default)]
 struct Told {
-    standing: BTreeMap<MemberName, Standing>,
+    standing: BTreeMap<MemberName, MemberStanding>,
     /// How many members ever stood so.
-    seen: BTreeSet<Standing>,
+    seen: BTreeSet<MemberStanding>,
 }
 
 impl Told {
@@ -36,9 +36,9 @@ impl Told {
         };
         let Some((member, starts)) = service(plan, step) else { return };
         let stands = match (starts, done) {
-            (true, true) => Standing::Started,
-            (true, false) => Standing::Starting,
-            (false, _) => Standing::Stopped,
+            (true, true) => MemberStanding::Started,
+            (true, false) => MemberStanding::Starting,
+            (false, _) => MemberStanding::Stopped,
         };
         self.standing.insert(member, stands);
     }
@@ -47,8 +47,8 @@ impl Told {
         let view = state.rollout.as_ref().map(rollout_view);
         for member in state.config.as_ref().unwrap().spec.members.keys() {
             let wanted = match &view {
-                None => Standing::Idle,
-                Some(_) => self.standing.get(member).copied().unwrap_or(Standing::Untouched),
+                None => MemberStanding::Idle,
+                Some(_) => self.standing.get(member).copied().unwrap_or(MemberStanding::Untouched),
             };
             assert_eq!(standing(view.as_ref(), member.as_str()), wanted, "{member} at {}", state.applied);
             self.seen.insert(wanted);
@@ -66,7 +66,7 @@ fn service(plan: &Plan, step: StepId) -> Option<(MemberName, bool)> {
 }
 
 /// A rollout to its end, turned back after `back` outcomes.
-fn night(back: Option<usize>) -> (Group, Plan, Told) {
+fn whole_rollout(back: Option<usize>) -> (Group, Plan, Told) {
     let mut group = Group::new(common::SAMPLE);
     let plan = group.plan("26.5.0");
     let mut told = Told::default();
@@ -110,10 +110,15 @@ fn night(back: Option<usize>) -> (Group, Plan, Told) {
 
 #[test]
 fn a_members_standing_is_what_was_last_done_with_its_service() {
-    let (group, plan, told) = night(None);
-    let all: BTreeSet<Standing> =
-        [Standing::Idle, Standing::Untouched, Standing::Stopped, Standing::Starting, Standing::Started]
-            .into();
+    let (group, plan, told) = whole_rollout(None);
+    let all: BTreeSet<MemberStanding> = [
+        MemberStanding::Idle,
+        MemberStanding::Untouched,
+        MemberStanding::Stopped,
+        MemberStanding::Starting,
+        MemberStanding::Started,
+    ]
+    .into();
     assert_eq!(told.seen, all);
     let main = plan.bound.databases.keys().next().unwrap().clone();
     let known = pairs(&group.state);
@@ -140,7 +145,7 @@ fn a_members_standing_is_what_was_last_done_with_its_service() {
 fn so_it_is_when_a_rollout_turns_back() {
     let mut turned = 0;
     for back in (0..30).step_by(3) {
-        let (group, _, _) = night(Some(back));
+        let (group, _, _) = whole_rollout(Some(back));
         let last = group.state.history.back().map(|rollout| rollout_view(rollout)).unwrap();
         if last.state == RolloutState::Aborted {
             turned += 1;

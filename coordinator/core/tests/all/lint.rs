@@ -66,8 +66,8 @@ fn lockout_is_complete(plan: &Plan) -> bool {
                 return true;
             }
             match (other.action.kind(), step.action.kind()) {
-                (ActionKind::SwitchRelease, ActionKind::OpenDoor) => false,
-                (ActionKind::ShutDoor, ActionKind::Backup) => other.target != step.target,
+                (ActionKind::SwitchRelease, ActionKind::Unlock) => false,
+                (ActionKind::LockOut, ActionKind::Backup) => other.target != step.target,
                 _ => true,
             }
         })
@@ -148,9 +148,9 @@ proptest! {
         let kinds = [plan.steps[a].action.kind(), plan.steps[b].action.kind()];
         prop_assume!(kinds[0] != kinds[1]);
         // With the grant closed it is all the same whether the door is opened or the release is switched first.
-        prop_assume!(!(kinds.contains(&ActionKind::OpenDoor) && kinds.contains(&ActionKind::SwitchRelease)));
+        prop_assume!(!(kinds.contains(&ActionKind::Unlock) && kinds.contains(&ActionKind::SwitchRelease)));
         // Making the credential touches no database, so it may come just before the backup is verified.
-        prop_assume!(!(a.abs_diff(b) == 1 && kinds.contains(&ActionKind::MintCredential) && kinds.contains(&ActionKind::ProveBackup)));
+        prop_assume!(!(a.abs_diff(b) == 1 && kinds.contains(&ActionKind::CreateLogin) && kinds.contains(&ActionKind::ProveBackup)));
         // Nor does it matter in which order two databases' grants follow each other.
         let grants = [&plan.steps[a].grant, &plan.steps[b].grant];
         prop_assume!(grants.contains(&&None) || grants[0] == grants[1]);
@@ -196,15 +196,15 @@ fn each_law_catches_its_own_damage() {
             first(p, ActionKind::ProveNoWriters).after_all = Some(StepId(8))
         }),
         (FaultCode::LawBackupBeforeUpgrade, |p| loose(first(p, ActionKind::Backup))),
-        (FaultCode::LawDoorBeforeGrant, |p| first(p, ActionKind::MintCredential).after = vec![StepId(10)]),
+        (FaultCode::LawLockoutBeforeGrant, |p| first(p, ActionKind::CreateLogin).after = vec![StepId(10)]),
         (FaultCode::LawGrantWhole, |p| first(p, ActionKind::CloseGrant).grant = None),
         (FaultCode::LawOneUpgrade, |p| first(p, ActionKind::UpgradeDatabase).irreversible = false),
-        (FaultCode::LawExecutorNotHolder, |p| first(p, ActionKind::CloseGrant).who = Who::Executor),
-        (FaultCode::LawOwedForward, |p| first(p, ActionKind::Admit).settles = None),
-        (FaultCode::LawOwedUndo, |p| *p = without(p, p.steps.len() + p.undo.len() - 1)),
+        (FaultCode::LawExecutorNotMigrating, |p| first(p, ActionKind::CloseGrant).who = Who::Executor),
+        (FaultCode::LawRevertedForward, |p| first(p, ActionKind::Admit).settles = None),
+        (FaultCode::LawRevertedOnUndo, |p| *p = without(p, p.steps.len() + p.undo.len() - 1)),
         (FaultCode::LawSerialStart, |p| first(p, ActionKind::StartService).serial = None),
         (FaultCode::LawProofBeforeAdmit, |p| first(p, ActionKind::Admit).after = vec![StepId(22)]),
-        (FaultCode::LawUndoBeforeNoReturn, |p| first(p, ActionKind::ShutDoor).after = vec![StepId(16)]),
+        (FaultCode::LawUndoBeforeNoReturn, |p| first(p, ActionKind::LockOut).after = vec![StepId(16)]),
         (FaultCode::LawTwoExecutors, |p| p.policy.executors.clear()),
         (FaultCode::LawOpenBeforeStart, |p| loose(first(p, ActionKind::SwitchRelease))),
         (FaultCode::LawNobodyForgotten, |p| *p = without(p, 6)),
@@ -216,11 +216,11 @@ fn each_law_catches_its_own_damage() {
             let Action::RestoreDatabase(action) = &mut restore.action else { panic!() };
             action.set.push('x');
         }),
-        (FaultCode::LawRegrantJudged, |p| {
+        (FaultCode::LawRegrantChecked, |p| {
             p.policy.on_upgrader_loss = OnUpgraderLoss::RestoreAndRegrant;
             p.policy.approvals = 0;
         }),
-        (FaultCode::LawRegrantJudged, |p| {
+        (FaultCode::LawRegrantChecked, |p| {
             p.policy.on_upgrader_loss = OnUpgraderLoss::RestoreAndRegrant;
             let Action::UpgradeDatabase(upgrade) = &mut first(p, ActionKind::UpgradeDatabase).action else {
                 panic!()
@@ -238,12 +238,12 @@ fn each_law_catches_its_own_damage() {
         // An undo of a step behind the point of no return needs that step to really come after it.
         if *law == FaultCode::LawUndoBeforeNoReturn {
             let upgrade = plan.steps.iter().position(|s| s.irreversible).unwrap();
-            let shut = plan.steps.iter().position(|s| s.action.kind() == ActionKind::ShutDoor).unwrap();
-            let (a, b) = (plan.steps[shut].id, plan.steps[upgrade].id);
-            plan.steps.swap(shut, upgrade);
-            plan.steps[shut].id = a;
+            let lockout = plan.steps.iter().position(|s| s.action.kind() == ActionKind::LockOut).unwrap();
+            let (a, b) = (plan.steps[lockout].id, plan.steps[upgrade].id);
+            plan.steps.swap(lockout, upgrade);
+            plan.steps[lockout].id = a;
             plan.steps[upgrade].id = b;
-            plan.steps[shut].after = vec![StepId(a.0 - 1)];
+            plan.steps[lockout].after = vec![StepId(a.0 - 1)];
             plan.steps[upgrade].after = vec![StepId(13)];
         }
         caught(&plan, *law);

@@ -13,7 +13,7 @@ use lockkeeper_core::{
     ids::{ClusterId, Digest},
     lint::lint,
     plan::{
-        ActionKind::{Backup, OpenDoor, ShutDoor, SwitchRelease},
+        ActionKind::{Backup, LockOut, SwitchRelease, Unlock},
         Observed, PlanInput, Strategy,
         lockout::LockoutGaps,
     },
@@ -34,8 +34,8 @@ fn every_built_in_profile_locks_first_and_unlocks_last() {
             .iter()
             .map(|step| step.action.kind())
             .collect();
-        assert!(place(&kinds, ShutDoor) < place(&kinds, Backup), "{}", spec.profile);
-        assert!(!kinds[place(&kinds, OpenDoor)..].contains(&SwitchRelease), "{}", spec.profile);
+        assert!(place(&kinds, LockOut) < place(&kinds, Backup), "{}", spec.profile);
+        assert!(!kinds[place(&kinds, Unlock)..].contains(&SwitchRelease), "{}", spec.profile);
     }
 }
 
@@ -54,7 +54,7 @@ fn one_member_that_is_not_switched_keeps_it_locked() {
             .for_each(|assignment| group.finish(assignment));
     }
     assert_eq!(done(&group, &plan, 0).last(), Some(&SwitchRelease));
-    assert!(!done(&group, &plan, 0).contains(&OpenDoor));
+    assert!(!done(&group, &plan, 0).contains(&Unlock));
 }
 
 #[test]

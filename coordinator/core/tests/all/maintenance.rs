@@ -32,7 +32,7 @@ fn answers_while_nobody_does(kinds: &[ActionKind]) {
 
 fn last(group: &Group) -> Status {
     let rollout = group.state.history.back().expect("it is over");
-    assert_eq!(rollout.owed_open().count(), 0);
+    assert_eq!(rollout.changes_to_revert().count(), 0);
     rollout.status()
 }
 
@@ -47,7 +47,7 @@ fn users_are_answered_until_the_first_member_is_in() {
 /// Whoever was taken out by hand before stays out, so the page would go with nobody in front.
 #[test]
 fn who_was_out_before_is_not_the_first_one_back() {
-    let night = |out: Option<&MemberName>| {
+    let scenario = |out: Option<&MemberName>| {
         let (mut group, _) = started();
         while group.state.rollout.is_some() {
             group.clock += 1000;
@@ -55,7 +55,7 @@ fn who_was_out_before_is_not_the_first_one_back() {
             for assignment in group.assignments() {
                 if matches!(&assignment.step.action, Action::Drain(server) if Some(&server.member) == out) {
                     let (attempt, captured) = (assignment.attempt.clone(), "maint".to_owned());
-                    group.commit(None, Command::OwedIntent { attempt, captured });
+                    group.commit(None, Command::RecordChange { attempt, captured });
                     group.outcome(&assignment.attempt, good(&assignment));
                 } else {
                     group.finish(&assignment);
@@ -65,8 +65,8 @@ fn who_was_out_before_is_not_the_first_one_back() {
         let rollout = group.state.history.back().expect("it is over").clone();
         (rollout.grants.values().next().expect("one database").member.clone(), rollout_view(&rollout))
     };
-    let (usual, _) = night(None);
-    let (other, view) = night(Some(&usual));
+    let (usual, _) = scenario(None);
+    let (other, view) = scenario(Some(&usual));
     assert_ne!(usual, other);
     let admitted = |member: &MemberName| {
         let target = format!("front/{member}");

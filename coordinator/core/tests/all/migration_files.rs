@@ -1,9 +1,9 @@
 //! What the checks and the closing text say about the files that a migration writes.
 
 use crate::{
-    common::{SAMPLE, cluster, drive::BEFORE, member, night::main, observed, plan},
+    common::{SAMPLE, cluster, drive::BEFORE, member, observed, plan, scenario::main},
     products::shipped,
-    recovery::{admit, fail, finish, night, settles},
+    recovery::{admit, fail, finish, scenario, settles},
 };
 use lockkeeper_core::{
     observe::{DirectoryFacts, HostFacts},
@@ -23,11 +23,11 @@ fn the_closing_text_names_the_files_that_a_rollback_has_left() {
     let sentences = |rollout: &Rollout| {
         closing(rollout, Users::Served, None).unwrap().to_lowercase().matches("files").count()
     };
-    let mut good = night();
+    let mut good = scenario();
     assert_eq!(settles(&mut good), "completed");
     assert_eq!(sentences(&good.group.state.history[0]), 0);
 
-    let mut bad = night();
+    let mut bad = scenario();
     admit(&mut bad, 1);
     fail(&mut bad, Prove);
     fail(&mut bad, Prove);
@@ -41,7 +41,7 @@ fn the_closing_text_names_the_files_that_a_rollback_has_left() {
 
 #[test]
 fn a_migration_that_changes_too_much_stops_the_upgrade_unless_the_members_share_the_directory() {
-    let (mut state, spec) = (night().group.state.clone(), crate::common::cluster_with(SAMPLE, ""));
+    let (mut state, spec) = (scenario().group.state.clone(), crate::common::cluster_with(SAMPLE, ""));
     let written = Some(WrittenFiles { too_large: vec!["/srv/uploads".into()], ..WrittenFiles::default() });
     let report = TrialReport { written, ..TrialReport::default() };
     state.trials.add(&main(), &Trial { report, ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) });

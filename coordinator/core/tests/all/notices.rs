@@ -13,7 +13,7 @@ use lockkeeper_core::{
         Command, Hours, Word,
         command::AttemptRef,
         limits,
-        notices::{Errand, OWED_OLD_MS, SendResult},
+        notices::{CHANGE_OLD_MS, Errand, SendResult},
         why::{undelivered, why},
     },
     time::{LogTime, Millis},
@@ -164,12 +164,12 @@ fn who_never_takes_it_is_left_alone_and_told_of() {
 }
 
 #[test]
-fn what_is_owed_for_long_and_the_end_are_told() {
+fn an_old_temporary_change_and_the_end_are_told() {
     let mut group = group("");
     work(&mut group, true);
     let halt = keys(&mut group).remove(0);
     told(&mut group, &halt, None);
-    group.clock += OWED_OLD_MS;
+    group.clock += CHANGE_OLD_MS;
     let [old] = due(&mut group).try_into().unwrap();
     assert!(old.key.starts_with("owed-age-"), "{}", old.key);
     let abort = Command::Abort { reason: "tomorrow".into() };
@@ -210,7 +210,7 @@ fn only_a_refused_recipient_is_sent_the_mail_again() {
 fn a_hold_is_told_once() {
     let window = "[window]\ntz = \"UTC\"\nstart = \"22:00\"\nend = \"05:00\"\n";
     let mut group = group(window);
-    group.hours = Some(Hours::Shut { again: Millis(60_000) });
+    group.hours = Some(Hours::Closed { again: Millis(60_000) });
     work(&mut group, false);
     let [hold] = due(&mut group).try_into().unwrap();
     assert_eq!((hold.notice.kind.as_str(), hold.notice.code.as_str()), ("hold", "window"));
@@ -223,17 +223,17 @@ fn a_notice_does_not_call_users_unserved_behind_a_balancer_that_no_longer_obeys(
         preflight::drift,
         view::{Sighting, service::Users},
     };
-    let mut night = crate::common::night::Night { group: group("") };
-    let admit = night.until(ActionKind::Admit);
-    night.group.outcome(&admit.attempt, bad(None));
-    let now = drift::epoch(&night.group.state);
+    let mut scenario = crate::common::scenario::Scenario { group: group("") };
+    let admit = scenario.until(ActionKind::Admit);
+    scenario.group.outcome(&admit.attempt, bad(None));
+    let now = drift::epoch(&scenario.group.state);
     let mut told = |code: &str, epoch: &str| {
         let changes = vec![crate::drift::change("front", code)];
         let drift = Some(Drift { epoch: epoch.to_owned(), changes, ..Drift::default() });
         let seen = [(admit.attempt.member.clone(), Sighting { drift, ..Sighting::default() })].into();
-        let mut facts = night.group.facts();
-        facts.balancer_lost = drift::balancer_lost(&night.group.state, &seen);
-        errands(&night.group.state, &facts, LogTime(night.group.clock))[0].notice.users
+        let mut facts = scenario.group.facts();
+        facts.balancer_lost = drift::balancer_lost(&scenario.group.state, &seen);
+        errands(&scenario.group.state, &facts, LogTime(scenario.group.clock))[0].notice.users
     };
     assert_eq!(told(SiteChange::BALANCER_LOST, &now), Users::Unknown);
     assert_eq!(told(SiteChange::BALANCER_LOST, "earlier"), Users::NotServed);

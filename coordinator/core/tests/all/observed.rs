@@ -3,9 +3,8 @@
 use crate::common::{
     SAMPLE, cluster,
     drive::{BEFORE, Group, bad, done, person},
-    member,
-    night::Night,
-    observed, plan,
+    member, observed, plan,
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     identity::Role,
@@ -73,23 +72,23 @@ fn it_does_not_complete_over_a_dead_member_and_retry_starts_that() {
 }
 
 /// All members are back on the old release, and nobody has reported since.
-fn rolled_back(feature: u32) -> Night {
-    let mut night = Night::of_builds(feature, |_| {});
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.outcome(&migration.attempt, bad(None));
-    night.close();
+fn rolled_back(feature: u32) -> Scenario {
+    let mut scenario = Scenario::of_builds(feature, |_| {});
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.outcome(&migration.attempt, bad(None));
+    scenario.close();
     let rollback =
-        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
-    night.group.must(Some(&person("ola", Role::Operator)), rollback);
-    night.group.health = Some([].into());
-    night.group.work(|_| false);
-    night
+        Command::Rollback { rollout: scenario.rollout().id, reason: "bad".into(), accept_loss: false };
+    scenario.group.must(Some(&person("ola", Role::Operator)), rollback);
+    scenario.group.health = Some([].into());
+    scenario.group.work(|_| false);
+    scenario
 }
 
 #[test]
 fn a_rollback_does_not_end_over_a_dead_member() {
-    let mut night = rolled_back(FEATURE);
-    let group = &mut night.group;
+    let mut scenario = rolled_back(FEATURE);
+    let group = &mut scenario.group;
     assert_eq!(first_wait(group), ("recheck".into(), Owner::Rollout));
     report(group, &["n2"]);
     assert_eq!(first_wait(group), ("member-failed".into(), Owner::Person));
@@ -115,13 +114,13 @@ fn only_the_member_that_ends_the_outage_settles_in_service() {
     for (file, first) in [(SAMPLE, true), (&file, false)] {
         let mut group = Group::new(file);
         group.approve_and_start(&group.plan("26.5.0"));
-        let mut night = Night { group };
+        let mut scenario = Scenario { group };
         for deferred in [first, false] {
-            let check = night.until(ActionKind::Prove);
+            let check = scenario.until(ActionKind::Prove);
             assert_eq!(check.inputs.contains_key(SETTLES_LATER), deferred);
-            night.group.finish(&check);
-            let owed = settling(&night.group.state, &check.attempt.member).map(|(_, settle)| settle.0);
-            assert_eq!(owed, deferred.then_some(5000));
+            scenario.group.finish(&check);
+            let change = settling(&scenario.group.state, &check.attempt.member).map(|(_, settle)| settle.0);
+            assert_eq!(change, deferred.then_some(5000));
         }
     }
 }
@@ -154,9 +153,9 @@ fn an_unknown_result_holds_an_upgrade_and_asks_a_person_if_it_lasts() {
         report(&mut group, &[]);
         assert!(group.log.len() > entries, "the next result lets it go on");
     }
-    let mut night = rolled_back(FEATURE);
-    report_as(&mut night.group, HealthState::Unknown, &["n1"]);
-    assert_eq!(night.group.state.history[0].status().word(), "restored", "it does not hold a rollback");
+    let mut scenario = rolled_back(FEATURE);
+    report_as(&mut scenario.group, HealthState::Unknown, &["n1"]);
+    assert_eq!(scenario.group.state.history[0].status().word(), "restored", "it does not hold a rollback");
 }
 
 #[test]
@@ -209,7 +208,7 @@ fn a_migration_that_is_gone_at_the_next_reading_halts() {
         group.approve_and_start(&group.bound_here(plan.clone()));
         group.left = read.into();
         group.work(|_| false);
-        assert_eq!(done(&group, &plan, 0).contains(&ActionKind::OpenDoor), !halts, "{after:?} {read}");
+        assert_eq!(done(&group, &plan, 0).contains(&ActionKind::Unlock), !halts, "{after:?} {read}");
         if halts && read == BEFORE {
             group.left = "26".into();
             assert!(
@@ -221,31 +220,31 @@ fn a_migration_that_is_gone_at_the_next_reading_halts() {
 
 #[test]
 fn a_lost_migration_is_not_done_by_its_schema_version_alone() {
-    let mut night = Night::new(|_| {});
-    night.lose("26");
+    let mut scenario = Scenario::new(|_| {});
+    scenario.lose("26");
     let ola = person("ola", Role::Operator);
-    assert_eq!(crate::common::night::code(&night.group.commit(Some(&ola), Command::Resume)), "LK3023");
+    assert_eq!(crate::common::scenario::code(&scenario.group.commit(Some(&ola), Command::Resume)), "LK3023");
     let database = "main".parse().unwrap();
-    night.group.must(
+    scenario.group.must(
         Some(&ola),
         Command::Takeover { database, to: None, restore_first: false, reason: "verified".into() },
     );
-    assert!(!night.halted());
+    assert!(!scenario.halted());
 }
 
 #[test]
 fn retry_repeats_a_stale_backup_and_the_start_before_a_failed_check() {
-    use ActionKind::{Backup, Prove, ProveBackup, ProveNoWriters, ShutDoor, StartService};
+    use ActionKind::{Backup, LockOut, Prove, ProveBackup, ProveNoWriters, StartService};
     let stale = OutcomeResult::Failed { code: "LK5223".into(), text: String::new(), verdict: None };
     for (kind, failure, repeated) in [
         (ProveBackup, stale, &[ProveNoWriters, Backup, ProveBackup][..]),
-        (ShutDoor, bad(None), &[ShutDoor]),
+        (LockOut, bad(None), &[LockOut]),
         (Prove, bad(None), &[StartService, Prove]),
     ] {
-        let mut night = Night::new(|_| {});
-        let attempt = night.until(kind).attempt;
-        night.group.outcome(&attempt, failure);
-        assert_eq!(&retry(&mut night.group)[..repeated.len()], repeated);
+        let mut scenario = Scenario::new(|_| {});
+        let attempt = scenario.until(kind).attempt;
+        scenario.group.outcome(&attempt, failure);
+        assert_eq!(&retry(&mut scenario.group)[..repeated.len()], repeated);
     }
 }
 
@@ -264,12 +263,12 @@ fn a_failed_member_can_be_excluded() {
 
 #[test]
 fn the_plan_may_answer_a_lost_migration_that_wrote_its_version() {
-    let mut night = Night::new(|plan| {
+    let mut scenario = Scenario::new(|plan| {
         plan.policy.on_upgrader_loss = lockkeeper_core::cluster::OnUpgraderLoss::RestoreAndRegrant
     });
-    night.lose("26");
-    night.until(ActionKind::RestoreDatabase);
-    assert!(!night.halted());
+    scenario.lose("26");
+    scenario.until(ActionKind::RestoreDatabase);
+    assert!(!scenario.halted());
 }
 
 #[test]

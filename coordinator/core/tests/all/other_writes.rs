@@ -4,7 +4,7 @@ use crate::common::{
     UNATTENDED_SAMPLE,
     drive::{BEFORE, Group, bad, good, person},
     member,
-    night::{Night, main},
+    scenario::{Scenario, main},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -22,31 +22,31 @@ use lockkeeper_core::{
     view::rollback::rollback,
 };
 
-fn site(on_failure: &str, feature: u32) -> Night {
+fn site(on_failure: &str, feature: u32) -> Scenario {
     let text = UNATTENDED_SAMPLE.replace("[policy]", &format!("[policy]\non_failure = \"{on_failure}\""));
     let mut group = Group::at_level(feature, &text, "");
     group.approve_and_start(&group.plan("26.5.0"));
-    Night { group }
+    Scenario { group }
 }
 
-fn finish(night: &mut Night, kind: ActionKind, more: impl IntoIterator<Item = (String, String)>) {
-    let assignment = night.until(kind);
+fn finish(scenario: &mut Scenario, kind: ActionKind, more: impl IntoIterator<Item = (String, String)>) {
+    let assignment = scenario.until(kind);
     let mut result = good(&assignment);
     if let OutcomeResult::Done { outputs, .. } = &mut result {
         outputs.extend(more);
     }
-    night.group.outcome(&assignment.attempt, result);
+    scenario.group.outcome(&assignment.attempt, result);
 }
 
 /// The migration fails and leaves `schema`.
-pub fn fail_migration(night: &mut Night, schema: &str, report: Option<&OtherWrites>) {
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.outcome(&migration.attempt, bad(None));
+pub fn fail_migration(scenario: &mut Scenario, schema: &str, report: Option<&OtherWrites>) {
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.outcome(&migration.attempt, bad(None));
     let report = report.map(|report| report.output(&main()));
     finish(
-        night,
+        scenario,
         ActionKind::CloseGrant,
-        report.into_iter().chain([(StepValue::Judge.of(&main()), schema.into())]),
+        report.into_iter().chain([(StepValue::SchemaFound.of(&main()), schema.into())]),
     );
 }
 
@@ -56,11 +56,11 @@ fn seen() -> OtherWrites {
 
 #[test]
 fn a_write_during_the_migration_stops_the_automatic_restore() {
-    let mut night = site("rollback", FEATURE);
-    fail_migration(&mut night, "24", Some(&seen()));
-    night.group.work(|_| false);
-    assert!(needs_operator(night.rollout()) && night.rollout().way() == Direction::Forward);
-    let preview = rollback(&night.group.state, night.rollout(), &Looks::new());
+    let mut scenario = site("rollback", FEATURE);
+    fail_migration(&mut scenario, "24", Some(&seen()));
+    scenario.group.work(|_| false);
+    assert!(needs_operator(scenario.rollout()) && scenario.rollout().way() == Direction::Forward);
+    let preview = rollback(&scenario.group.state, scenario.rollout(), &Looks::new());
     assert!(preview.loses_rows() && preview.backups[&main()].lost.rows.is_none());
 }
 
@@ -69,23 +69,23 @@ fn it_goes_back_if_no_write_was_seen_or_nothing_has_to_be_restored() {
     for (schema, report) in
         [("24", OtherWrites::None), ("24", OtherWrites::Unknown("restart".into())), (BEFORE, seen())]
     {
-        let mut night = site("rollback", FEATURE);
-        fail_migration(&mut night, schema, Some(&report));
-        assert_eq!(night.ends(), "restored", "{report:?}");
+        let mut scenario = site("rollback", FEATURE);
+        fail_migration(&mut scenario, schema, Some(&report));
+        assert_eq!(scenario.ends(), "restored", "{report:?}");
     }
 }
 
 #[test]
 fn a_write_that_the_rollback_finds_must_be_accepted() {
-    let mut night = site("rollback", FEATURE);
-    fail_migration(&mut night, "24", Some(&OtherWrites::None));
-    finish(&mut night, ActionKind::ShutDoor, [seen().output(&main())]);
-    night.group.work(|_| false);
-    assert!(needs_operator(night.rollout()));
+    let mut scenario = site("rollback", FEATURE);
+    fail_migration(&mut scenario, "24", Some(&OtherWrites::None));
+    finish(&mut scenario, ActionKind::LockOut, [seen().output(&main())]);
+    scenario.group.work(|_| false);
+    assert!(needs_operator(scenario.rollout()));
     let accept = Command::Restore { reason: "a log table".into(), accept_loss: Some(UNCOUNTED) };
-    night.group.must(Some(&person("ola", Role::Operator)), accept);
-    assert!(night.until(ActionKind::RestoreDatabase).inputs.contains_key(LOSS_ACCEPTED));
-    assert_eq!(night.ends(), "restored");
+    scenario.group.must(Some(&person("ola", Role::Operator)), accept);
+    assert!(scenario.until(ActionKind::RestoreDatabase).inputs.contains_key(LOSS_ACCEPTED));
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
@@ -113,13 +113,14 @@ fn check_and_plan_name_the_limits_of_the_automatic_rollback() {
     for (on_failure, seen, count) in
         [("rollback", limited.clone(), 2), ("rollback", ForeignLocks::default(), 0), ("halt", limited, 0)]
     {
-        let night = site(on_failure, FEATURE);
+        let scenario = site(on_failure, FEATURE);
         let looks: Looks =
             [(member("n1"), Ok(HostFacts { locks: [(main(), Ok(seen))].into(), ..HostFacts::default() }))]
                 .into();
-        let warnings = gate::warn(&looks, &night.rollout().plan);
+        let warnings = gate::warn(&looks, &scenario.rollout().plan);
         assert_eq!(warnings.iter().filter(|fault| fault.code.to_string() == "LK2033").count(), count);
-        let (spec, catalog) = (&night.group.state.config.as_ref().unwrap().spec, ProfileCatalog::built_in());
+        let (spec, catalog) =
+            (&scenario.group.state.config.as_ref().unwrap().spec, ProfileCatalog::built_in());
         assert_eq!(limits_of_site(spec, catalog.get(&spec.profile).unwrap(), &looks).len(), count);
     }
 }

@@ -3,7 +3,7 @@
 use crate::common::{
     SAMPLE,
     drive::{Group, bad, person},
-    night::Night,
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     audit::Trail,
@@ -68,7 +68,7 @@ fn carry_on(group: &mut Group, turns: usize) {
 }
 
 #[test]
-fn a_night_is_shown_and_told_with_everybody_s_text_as_text() {
+fn a_rollout_is_shown_and_told_with_everybody_s_text_as_text() {
     let mut group = Group::new(SAMPLE);
     assert!(shown(&mut group)["now"].contains("No rollout yet"));
     let plan = group.plan("26.5.0");
@@ -126,19 +126,19 @@ fn a_night_is_shown_and_told_with_everybody_s_text_as_text() {
 fn it_says_what_users_get_and_which_way_a_rollback_goes() {
     let mut group = Group::new(&SAMPLE.replace("[balancers.front]", "[balancers.front]\nhold = \"30s\""));
     group.approve_and_start(&group.plan("26.5.0"));
-    let mut night = Night { group };
-    let shows = |night: &mut Night, part: &str| {
-        let now = shown(&mut night.group).remove("now").unwrap();
+    let mut scenario = Scenario { group };
+    let shows = |scenario: &mut Scenario, part: &str| {
+        let now = shown(&mut scenario.group).remove("now").unwrap();
         assert!(now.contains(part), "{part} is not in {now}");
     };
-    shows(&mut night, "data-users=\"served\"");
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    shows(&mut night, "data-users=\"held\"");
-    night.group.outcome(&migration.attempt, bad(None));
-    night.close();
-    shows(&mut night, "data-users=\"not served\"");
+    shows(&mut scenario, "data-users=\"served\"");
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    shows(&mut scenario, "data-users=\"held\"");
+    scenario.group.outcome(&migration.attempt, bad(None));
+    scenario.close();
+    shows(&mut scenario, "data-users=\"not served\"");
     let rollback =
-        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
-    night.group.must(Some(&person("ola", Role::Operator)), rollback);
-    shows(&mut night, "26.5.0 → 20.6.1");
+        Command::Rollback { rollout: scenario.rollout().id, reason: "bad".into(), accept_loss: false };
+    scenario.group.must(Some(&person("ola", Role::Operator)), rollback);
+    shows(&mut scenario, "26.5.0 → 20.6.1");
 }

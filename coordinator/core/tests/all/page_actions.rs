@@ -4,7 +4,7 @@ use crate::{
     common::{
         SAMPLE,
         drive::{Group, bad, person},
-        night::{Night, code, main},
+        scenario::{Scenario, code, main},
     },
     page::{shown_to, stamp},
     trial::tried,
@@ -124,20 +124,20 @@ fn another_cluster_file_outdates_the_plan() {
 }
 
 /// Fails the migration and leaves the database as it was; answers the command that retries it.
-fn fail_migration(night: &mut Night) -> Command {
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.left = night.rollout().plan.bound.databases[&main()].schema.clone();
-    night.group.outcome(&migration.attempt, bad(Some(Verdict::Untouched)));
-    night.close();
+fn fail_migration(scenario: &mut Scenario) -> Command {
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.left = scenario.rollout().plan.bound.databases[&main()].schema.clone();
+    scenario.group.outcome(&migration.attempt, bad(Some(Verdict::Untouched)));
+    scenario.close();
     Command::Retry { step: migration.step.id }
 }
 
 #[test]
 fn each_failure_is_one_card_and_stays_in_the_report() {
-    let (mut night, [ola, bea, _]) = (Night::new(|_| {}), people());
+    let (mut scenario, [ola, bea, _]) = (Scenario::new(|_| {}), people());
     for wait in [60_000, 120_000] {
-        let retry = fail_migration(&mut night);
-        let group = &mut night.group;
+        let retry = fail_migration(&mut scenario);
+        let group = &mut scenario.group;
         assert_eq!(shown_to(group, &ola)["why"].matches("<li").count(), 1);
         let mut offered = buttons(group, &ola);
         offered.dedup();
@@ -146,8 +146,8 @@ fn each_failure_is_one_card_and_stays_in_the_report() {
         group.clock += wait;
         group.must(Some(&ola), retry);
     }
-    survives_storage(&night.group);
-    let told = history(&night.group.state, &Trail::default(), stamp(&night.group));
+    survives_storage(&scenario.group);
+    let told = history(&scenario.group.state, &Trail::default(), stamp(&scenario.group));
     let lasted: Vec<u64> =
         told.rollouts[0].halts.iter().map(|halt| halt.ended.unwrap() - halt.since).collect();
     assert!(matches!(lasted[..], [60_000..70_000, 120_000..130_000]), "{lasted:?}");
@@ -158,17 +158,17 @@ fn each_failure_is_one_card_and_stays_in_the_report() {
 
 #[test]
 fn a_lost_migrating_node_is_one_card() {
-    let (mut night, [ola, ..]) = (Night::new(|_| {}), people());
-    night.lose("half");
-    assert_eq!(shown_to(&mut night.group, &ola)["why"].matches("<li").count(), 1);
-    assert_eq!(buttons(&mut night.group, &ola), ["Restore and migrate again", "Roll back"]);
+    let (mut scenario, [ola, ..]) = (Scenario::new(|_| {}), people());
+    scenario.lose("half");
+    assert_eq!(shown_to(&mut scenario.group, &ola)["why"].matches("<li").count(), 1);
+    assert_eq!(buttons(&mut scenario.group, &ola), ["Restore and migrate again", "Roll back"]);
 }
 
 #[test]
 fn beside_older_agents_a_halt_is_named_but_not_stored() {
-    let mut night = Night::of_builds(6, |_| {});
-    fail_migration(&mut night);
-    assert!(night.rollout().incidents.is_empty());
-    let told = history(&night.group.state, &Trail::default(), stamp(&night.group));
+    let mut scenario = Scenario::of_builds(6, |_| {});
+    fail_migration(&mut scenario);
+    assert!(scenario.rollout().incidents.is_empty());
+    let told = history(&scenario.group.state, &Trail::default(), stamp(&scenario.group));
     assert!(matches!(&told.rollouts[0].halts[..], [halt] if !halt.recorded));
 }

@@ -3,7 +3,7 @@
 use crate::common::{
     SAMPLE,
     drive::{Group, person},
-    night::{Night, code},
+    scenario::{Scenario, code},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -15,7 +15,7 @@ use lockkeeper_core::{
 const DAY: u64 = 24 * 3_600_000;
 
 /// Dropping the inner value replays the log from its stored bytes.
-struct Team(Night);
+struct Team(Scenario);
 
 fn id(text: &str) -> CredentialId {
     CredentialId(text.into())
@@ -23,7 +23,7 @@ fn id(text: &str) -> CredentialId {
 
 impl Team {
     fn new() -> Self {
-        let mut team = Self(Night { group: Group::new(SAMPLE) });
+        let mut team = Self(Scenario { group: Group::new(SAMPLE) });
         team.issue("b1", "bea", Role::Approver);
         team.issue("o1", "ola", Role::Operator);
         team
@@ -111,7 +111,7 @@ fn a_demotion_ends_rights_and_approvals() {
 
 #[test]
 fn entries_from_before_the_feature_apply_as_they_did() {
-    let mut team = Team(Night { group: Group::at_level(6, SAMPLE, "") });
+    let mut team = Team(Scenario { group: Group::at_level(6, SAMPLE, "") });
     let (name, issuer) = ("ola".parse().unwrap(), Digest::of(b"issuer"));
     let demotion =
         TrustCommand::OperatorIssue { name, role: Role::Viewer, expires: LogTime(u64::MAX), issuer };

@@ -6,7 +6,7 @@ use lockkeeper_core::{
     fault::{FaultCode, Report},
     ids::{ClusterId, DatabaseName, Digest, Incarnation, PlanHash},
     plan::{
-        ActionKind, Glyphs, Observed, OwedKey, Phase, Plan, PlanInput, PlanReport, Strategy, Target, Who,
+        ActionKind, ChangeKey, Glyphs, Observed, Phase, Plan, PlanInput, PlanReport, Strategy, Target, Who,
         bound_differences, check_fresh, diff, read_plan, render,
     },
     profile::ProfileCatalog,
@@ -98,7 +98,7 @@ fn admission_waits_for_its_own_proof_alone() {
             matches!(waits.as_slice(), [one] if one.action.kind() == ActionKind::Prove && one.target == Target::Member(m.clone()))
         );
         assert_eq!(admit.serial, None);
-        assert_eq!(admit.settles, Some(OwedKey(format!("front/{m}"))));
+        assert_eq!(admit.settles, Some(ChangeKey(format!("front/{m}"))));
     }
 }
 
@@ -162,13 +162,13 @@ fn agents_that_cannot_do_their_part_are_found_beforehand() {
 
     let mut no_executor = seen.clone();
     for name in ["db1", "n3"] {
-        no_executor.members.get_mut(&member(name)).unwrap().actions.remove(&ActionKind::ShutDoor);
+        no_executor.members.get_mut(&member(name)).unwrap().actions.remove(&ActionKind::LockOut);
     }
     refused(&spec, &no_executor, "26.5.0", FaultCode::NoExecutor);
 
     let mut nobody = seen.clone();
     for seen in nobody.members.values_mut() {
-        seen.actions.remove(&ActionKind::MintCredential);
+        seen.actions.remove(&ActionKind::CreateLogin);
     }
     refused(&spec, &nobody, "26.5.0", FaultCode::NobodyMayUpgrade);
 
@@ -180,7 +180,7 @@ fn agents_that_cannot_do_their_part_are_found_beforehand() {
 
 /// A member that would have to work the door of its own grant is not electable.
 #[test]
-fn the_only_door_keeper_is_not_elected() {
+fn the_only_lockout_executor_is_not_elected() {
     let text = SAMPLE.replace("executors      = [\"db1\", \"n3\"]", "executors      = [\"n3\"]");
     let spec = cluster(&text);
     let (plan, _) = plan(&spec, &observed(&spec, "1", "1"), "2").unwrap_or_else(|r| panic!("{r}"));

@@ -4,14 +4,17 @@
 use crate::common::{
     cluster,
     drive::{Group, done, person},
-    member,
-    night::code,
-    observed, plan, plan_by, plan_with, version,
+    member, observed, plan, plan_by, plan_with,
+    scenario::code,
+    version,
 };
 use lockkeeper_core::{
     cluster::{ClusterSpec, Parameter, read_cluster},
     fault::FaultCode,
-    guard::{Databases, Identity, Knowledge, Reason, Seen, Standing, Verdict, guard, standing, unread},
+    guard::{
+        Databases, GuardFacts, GuardVerdict, IdentityMatch, Knowledge, MemberStanding, Reason, guard,
+        standing, unread,
+    },
     identity::Role,
     ids::StepId,
     lint::lint,
@@ -305,25 +308,25 @@ fn a_second_operator_starts_no_second_rollout() {
 
 /// What the boot guard would say on a copy of each member's disk, made now and booted within a day; answers how these members
 /// stand.
-fn copied(state: &State) -> BTreeSet<Standing> {
+fn copied(state: &State) -> BTreeSet<MemberStanding> {
     let rollout = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
     let view = rollout.map(rollout_view);
     let mut stand = BTreeSet::new();
     for member in state.config.as_ref().unwrap().spec.members.keys() {
         let standing = standing(view.as_ref(), member.as_str());
-        let boot = |identity: Identity, databases: Databases| {
-            guard(Seen { identity, standing, knowledge: Knowledge::Young, databases, opened: false })
+        let boot = |identity: IdentityMatch, databases: Databases| {
+            guard(GuardFacts { identity, standing, knowledge: Knowledge::Young, databases, opened: false })
         };
         let place = format!("{member}, {standing:?}, entry {}", state.applied);
         // Another machine, or another one answers under its name.
-        let noticed = boot(Identity::Suspicious, Databases::Fit);
-        assert_eq!(noticed, Verdict::Refuse(Reason::Identity), "{place}");
+        let noticed = boot(IdentityMatch::Suspicious, Databases::Fit);
+        assert_eq!(noticed, GuardVerdict::Refuse(Reason::Identity), "{place}");
         // Nothing tells it from the original and no agent is in its reach, but a copy of the database is.
-        let unnoticed = boot(Identity::InOrder, unread(true));
+        let unnoticed = boot(IdentityMatch::InOrder, unread(true));
         assert!(!unnoticed.starts(), "{place}: {unnoticed:?}");
         // Without any database it harms none; in the middle of a rollout it does not start even so.
-        let alone = boot(Identity::InOrder, unread(false));
-        assert_eq!(alone.starts(), standing == Standing::Idle, "{place}: {alone:?}");
+        let alone = boot(IdentityMatch::InOrder, unread(false));
+        assert_eq!(alone.starts(), standing == MemberStanding::Idle, "{place}: {alone:?}");
         stand.insert(standing);
     }
     stand
@@ -347,8 +350,13 @@ fn a_copy_booted_at_any_phase_starts_no_application() {
                 seen.extend(copied(&group.state));
             }
         }
-        let all =
-            [Standing::Idle, Standing::Untouched, Standing::Stopped, Standing::Starting, Standing::Started];
+        let all = [
+            MemberStanding::Idle,
+            MemberStanding::Untouched,
+            MemberStanding::Stopped,
+            MemberStanding::Starting,
+            MemberStanding::Started,
+        ];
         assert_eq!(seen, all.into(), "{}", product.0);
     }
 }

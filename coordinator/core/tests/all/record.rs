@@ -3,7 +3,7 @@
 use crate::common::{SAMPLE, drive::Group};
 use lockkeeper_core::{
     ids::{ClusterId, Digest, LogIndex},
-    record::{Decision, Difference, Entry, Head, Script, parse, play, render, seal},
+    record::{Decision, Head, ReplayDifference, Script, ScriptEntry, parse, play, render, seal},
     rollout::{Command, State, apply},
 };
 
@@ -36,7 +36,7 @@ fn recorded(turns: usize) -> Script {
     let mut state = State::default();
     let entries = group.log.into_iter().map(|(index, envelope)| {
         apply(&mut state, index, &envelope);
-        Entry { index, envelope, state: Digest(String::new()), audit: Some(state.audit.clone()) }
+        ScriptEntry { index, envelope, state: Digest(String::new()), audit: Some(state.audit.clone()) }
     });
     seal(Script { head, base: State::default(), entries: entries.collect(), decisions }).unwrap()
 }
@@ -64,23 +64,23 @@ fn the_first_difference_is_located() {
         play(&other).unwrap_err()
     };
     let found = changed(&|s| s.entries[at].state = Digest::of(b"another"));
-    assert!(matches!(&found, Difference::State { index: i, .. } if *i == index), "{found}");
+    assert!(matches!(&found, ReplayDifference::State { index: i, .. } if *i == index), "{found}");
     let found = changed(&|s| s.entries[at].envelope.time.0 += 1);
-    assert!(matches!(&found, Difference::Audit { index: i, .. } if *i == index), "{found}");
+    assert!(matches!(&found, ReplayDifference::Audit { index: i, .. } if *i == index), "{found}");
     // Without an entry the leader decides otherwise at once, too; that is looked at below.
     let silent = |s: &mut Script| s.decisions.clear();
     let found = changed(&|s| {
         silent(s);
         s.entries.remove(at);
     });
-    assert!(matches!(&found, Difference::Audit { index: i, .. } if i.0 == index.0 + 1), "{found}");
+    assert!(matches!(&found, ReplayDifference::Audit { index: i, .. } if i.0 == index.0 + 1), "{found}");
     let found = changed(&|s| {
         silent(s);
         s.entries.swap(at, at + 1);
     });
-    assert!(matches!(&found, Difference::Audit { index: i, .. } if i.0 == index.0 + 1), "{found}");
+    assert!(matches!(&found, ReplayDifference::Audit { index: i, .. } if i.0 == index.0 + 1), "{found}");
     let found = changed(&|s| s.head.live = Some(Digest::of(b"another")));
-    assert!(matches!(found, Difference::Live { .. }), "{found}");
+    assert!(matches!(found, ReplayDifference::Live { .. }), "{found}");
     let decided = script
         .decisions
         .iter()
@@ -88,7 +88,7 @@ fn the_first_difference_is_located() {
         .unwrap();
     let found = changed(&|s| s.decisions[decided].commands.clear());
     assert!(
-        matches!(&found, Difference::Decision { after, .. } if *after == script.decisions[decided].after),
+        matches!(&found, ReplayDifference::Decision { after, .. } if *after == script.decisions[decided].after),
         "{found}"
     );
     // What the leader saw is part of the decision.
@@ -99,7 +99,7 @@ fn the_first_difference_is_located() {
             decision.facts.leading_since.0 = 0;
         }
     });
-    assert!(matches!(found, Difference::Decision { .. }), "{found}");
+    assert!(matches!(found, ReplayDifference::Decision { .. }), "{found}");
 }
 
 #[test]

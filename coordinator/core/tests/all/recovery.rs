@@ -4,10 +4,10 @@ use crate::common::{
     UNATTENDED_SAMPLE,
     drive::{Group, bad, done, good, person},
     member,
-    night::{Night, code, main},
+    scenario::{Scenario, code, main},
 };
 use ActionKind::{
-    Admit, Drain, OpenDoor, Prove, ProveNoWriters, RestoreDatabase, StartService, StopService, SwitchRelease,
+    Admit, Drain, Prove, ProveNoWriters, RestoreDatabase, StartService, StopService, SwitchRelease, Unlock,
     UpgradeDatabase,
 };
 use lockkeeper_core::{
@@ -33,11 +33,11 @@ use lockkeeper_core::{
     view::service::{Users, errands},
 };
 
-fn night_with(policy: &str, start_writes: &[&str]) -> Night {
-    night_of(UNATTENDED_SAMPLE, policy, start_writes)
+fn scenario_with(policy: &str, start_writes: &[&str]) -> Scenario {
+    scenario_of(UNATTENDED_SAMPLE, policy, start_writes)
 }
 
-fn night_of(cluster: &str, policy: &str, start_writes: &[&str]) -> Night {
+fn scenario_of(cluster: &str, policy: &str, start_writes: &[&str]) -> Scenario {
     let text = cluster
         .replace("[policy]", &format!("[policy]\n{policy}"))
         .replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
@@ -51,29 +51,29 @@ fn night_of(cluster: &str, policy: &str, start_writes: &[&str]) -> Night {
         plan.hash = lockkeeper_core::plan::hash(&plan);
     }
     group.approve_and_start(&plan);
-    Night { group }
+    Scenario { group }
 }
 
-pub(crate) fn night() -> Night {
-    night_with("on_failure = \"rollback\"", &[])
+pub(crate) fn scenario() -> Scenario {
+    scenario_with("on_failure = \"rollback\"", &[])
 }
 
 /// The next step of this kind succeeds, with further outputs.
 pub(crate) fn finish(
-    night: &mut Night,
+    scenario: &mut Scenario,
     kind: ActionKind,
     more: impl Fn(&Assignment) -> Vec<(String, String)>,
 ) -> Assignment {
-    let assignment = night.until(kind);
-    if assignment.step.owes.is_some() {
+    let assignment = scenario.until(kind);
+    if assignment.step.makes_change.is_some() {
         let captured = crate::common::drive::original(&assignment.step.action).to_owned();
-        night.group.must(None, Command::OwedIntent { attempt: assignment.attempt.clone(), captured });
+        scenario.group.must(None, Command::RecordChange { attempt: assignment.attempt.clone(), captured });
     }
     let mut result = good(&assignment);
     if let OutcomeResult::Done { outputs, .. } = &mut result {
         outputs.extend(more(&assignment));
     }
-    night.group.outcome(&assignment.attempt, result);
+    scenario.group.outcome(&assignment.attempt, result);
     assignment
 }
 
@@ -81,16 +81,16 @@ fn with(value: StepValue, text: &str) -> (String, String) {
     (value.of(&main()), text.to_owned())
 }
 
-pub(crate) fn fail(night: &mut Night, kind: ActionKind) -> Assignment {
-    let assignment = night.until(kind);
-    night.group.outcome(&assignment.attempt, bad(None));
+pub(crate) fn fail(scenario: &mut Scenario, kind: ActionKind) -> Assignment {
+    let assignment = scenario.until(kind);
+    scenario.group.outcome(&assignment.attempt, bad(None));
     assignment
 }
 
 /// Goes on until so many members have users. The site had traffic before.
-pub(crate) fn admit(night: &mut Night, members: usize) {
+pub(crate) fn admit(scenario: &mut Scenario, members: usize) {
     for _ in 0..3 {
-        finish(night, Drain, |drain| {
+        finish(scenario, Drain, |drain| {
             let Action::Drain(at) = &drain.step.action else { unreachable!() };
             vec![
                 (before_key(at), serde_json::to_string(&seen(0, 100)).unwrap()),
@@ -98,9 +98,9 @@ pub(crate) fn admit(night: &mut Night, members: usize) {
             ]
         });
     }
-    finish(night, OpenDoor, |_| vec![with(StepValue::OpenedMark, "first")]);
+    finish(scenario, Unlock, |_| vec![with(StepValue::OpenedMark, "first")]);
     for _ in 0..members {
-        finish(night, Admit, |_| Vec::new());
+        finish(scenario, Admit, |_| Vec::new());
     }
 }
 
@@ -109,90 +109,90 @@ fn seen(errors: u64, total: u64) -> Responses {
 }
 
 /// What the balancer counts for the admitted members, in the order of their names.
-fn count(night: &mut Night, counts: &[Responses]) {
-    let asked = queries(&night.group.state, &member("db1"), LogTime(night.group.clock));
-    night.group.responses = asked.into_keys().zip(counts.iter().copied()).collect();
+fn count(scenario: &mut Scenario, counts: &[Responses]) {
+    let asked = queries(&scenario.group.state, &member("db1"), LogTime(scenario.group.clock));
+    scenario.group.responses = asked.into_keys().zip(counts.iter().copied()).collect();
 }
 
 /// Lets all happen that needs no operator, and answers how the rollout stands then.
-pub(crate) fn settles(night: &mut Night) -> &'static str {
-    night.group.work(|_| false);
-    night.group.clock += 5_000;
-    night.group.work(|_| false);
-    let state = &night.group.state;
+pub(crate) fn settles(scenario: &mut Scenario) -> &'static str {
+    scenario.group.work(|_| false);
+    scenario.group.clock += 5_000;
+    scenario.group.work(|_| false);
+    let state = &scenario.group.state;
     state.rollout.as_ref().unwrap_or_else(|| &state.history[0]).status().word()
 }
 
-fn notices(night: &mut Night) -> Vec<(String, Users)> {
-    let facts = night.group.facts();
-    let due = errands(&night.group.state, &facts, LogTime(night.group.clock));
+fn notices(scenario: &mut Scenario) -> Vec<(String, Users)> {
+    let facts = scenario.group.facts();
+    let due = errands(&scenario.group.state, &facts, LogTime(scenario.group.clock));
     due.into_iter().map(|errand| (errand.notice.code, errand.notice.users)).collect()
 }
 
-fn admitted(night: &Night) -> usize {
-    let rollout = night.rollout();
+fn admitted(scenario: &Scenario) -> usize {
+    let rollout = scenario.rollout();
     rollout.plan.steps.iter().filter(|step| step.action.kind() == Admit && rollout.is_done(step.id)).count()
 }
 
-fn operator(night: &mut Night, command: Command) -> String {
-    code(&night.group.commit(Some(&person("ola", Role::Operator)), command))
+fn operator(scenario: &mut Scenario, command: Command) -> String {
+    code(&scenario.group.commit(Some(&person("ola", Role::Operator)), command))
 }
 
-fn dies(night: &mut Night, who: &MemberName) {
-    night.group.facts();
-    night.group.up.remove(who);
-    night.group.leader = member("db1");
-    night.group.clock += 60_000;
+fn dies(scenario: &mut Scenario, who: &MemberName) {
+    scenario.group.facts();
+    scenario.group.up.remove(who);
+    scenario.group.leader = member("db1");
+    scenario.group.clock += 60_000;
 }
 
 /// A member that does not migrate.
-fn bystander(night: &Night) -> MemberName {
-    member(if night.grant().0 == member("n3") { "n2" } else { "n3" })
+fn bystander(scenario: &Scenario) -> MemberName {
+    member(if scenario.grant().0 == member("n3") { "n2" } else { "n3" })
 }
 
 #[test]
 fn a_member_that_fails_beside_a_sound_one_is_set_aside_until_it_is_retried() {
     for kind in [StartService, Prove, Admit] {
-        let mut night = night();
-        admit(&mut night, 1);
-        let (failed, from) = (fail(&mut night, kind), night.group.log.len());
-        assert_eq!((settles(&mut night), admitted(&night)), ("halted", 2), "{kind}");
-        let kinds = done(&night.group, &failed.plan, from);
+        let mut scenario = scenario();
+        admit(&mut scenario, 1);
+        let (failed, from) = (fail(&mut scenario, kind), scenario.group.log.len());
+        assert_eq!((settles(&mut scenario), admitted(&scenario)), ("halted", 2), "{kind}");
+        let kinds = done(&scenario.group, &failed.plan, from);
         assert_eq!(
             (kinds.contains(&StopService), kinds.contains(&Drain)),
             (true, kind == Admit),
             "{kinds:?}"
         );
-        assert_eq!(notices(&mut night), [("step-failed".to_owned(), Users::Served)]);
-        assert_eq!(operator(&mut night, Command::Retry { step: failed.step.id }), "applied");
-        assert_eq!(settles(&mut night), "completed");
+        assert_eq!(notices(&mut scenario), [("step-failed".to_owned(), Users::Served)]);
+        assert_eq!(operator(&mut scenario, Command::Retry { step: failed.step.id }), "applied");
+        assert_eq!(settles(&mut scenario), "completed");
     }
 }
 
 #[test]
 fn without_the_policy_nobody_is_set_aside() {
-    let mut night = night_with("on_failure = \"halt\"", &[]);
-    admit(&mut night, 1);
-    fail(&mut night, Prove);
-    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 1));
-    let command = Command::AutoContinue { rollout: night.rollout().id, recourse: Recourse::SetAside };
-    assert!(matches!(night.group.commit(None, command), Reply::Rejected(_)));
+    let mut scenario = scenario_with("on_failure = \"halt\"", &[]);
+    admit(&mut scenario, 1);
+    fail(&mut scenario, Prove);
+    assert_eq!((settles(&mut scenario), admitted(&scenario)), ("halted", 1));
+    let command = Command::AutoContinue { rollout: scenario.rollout().id, recourse: Recourse::SetAside };
+    assert!(matches!(scenario.group.commit(None, command), Reply::Rejected(_)));
 }
 
 #[test]
-fn the_first_member_is_set_aside_only_if_there_is_no_way_back() {
+fn the_first_member_is_set_aside_only_if_there_is_no_rollback() {
     for (obstacle, way) in
         [(None, Direction::Restore), (Some(LastLook::Stops("3 rows".into())), Direction::Forward)]
     {
-        let mut night = night();
-        admit(&mut night, 0);
-        fail(&mut night, Prove);
-        night.group.rollback_look = obstacle;
-        night.group.lead();
-        assert!(!night.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
-        settles(&mut night);
+        let mut scenario = scenario();
+        admit(&mut scenario, 0);
+        fail(&mut scenario, Prove);
+        scenario.group.rollback_look = obstacle;
+        scenario.group.lead();
+        assert!(!scenario.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
+        settles(&mut scenario);
         assert_eq!(
-            (night.rollout().way(), admitted(&night)),
+            (scenario.rollout().way(), admitted(&scenario)),
             (way, if way == Direction::Forward { 2 } else { 0 })
         );
     }
@@ -200,64 +200,64 @@ fn the_first_member_is_set_aside_only_if_there_is_no_way_back() {
 
 #[test]
 fn a_release_that_fails_on_most_members_goes_back() {
-    let mut night = night();
-    admit(&mut night, 1);
-    fail(&mut night, Prove);
-    fail(&mut night, Prove);
-    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
-    assert_eq!(settles(&mut night), "restored");
+    let mut scenario = scenario();
+    admit(&mut scenario, 1);
+    fail(&mut scenario, Prove);
+    fail(&mut scenario, Prove);
+    finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut scenario), "restored");
 }
 
 #[test]
 fn a_release_that_fails_its_users_goes_back_unless_they_have_written() {
     let failing = || {
-        let mut night = night();
-        admit(&mut night, 1);
-        count(&mut night, &[seen(30, 30)]);
-        night
+        let mut scenario = scenario();
+        admit(&mut scenario, 1);
+        count(&mut scenario, &[seen(30, 30)]);
+        scenario
     };
-    let mut night = failing();
-    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
-    assert_eq!(settles(&mut night), "restored");
-    assert_eq!(notices(&mut night), [("automatic-rollback".to_owned(), Users::Served)]);
+    let mut scenario = failing();
+    finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut scenario), "restored");
+    assert_eq!(notices(&mut scenario), [("automatic-rollback".to_owned(), Users::Served)]);
 
-    let mut night = failing();
-    night.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
-    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 1));
-    assert_eq!(notices(&mut night), [("errors-rose".to_owned(), Users::Failing)]);
+    let mut scenario = failing();
+    scenario.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
+    assert_eq!((settles(&mut scenario), admitted(&scenario)), ("halted", 1));
+    assert_eq!(notices(&mut scenario), [("errors-rose".to_owned(), Users::Failing)]);
 }
 
 #[test]
 fn writes_that_show_only_after_the_stop_put_the_release_back_in_service() {
-    for shows_at in [ProveNoWriters, ActionKind::ShutDoor] {
-        let mut night = night();
-        admit(&mut night, 1);
-        count(&mut night, &[seen(30, 30)]);
-        let from = night.group.log.len();
+    for shows_at in [ProveNoWriters, ActionKind::LockOut] {
+        let mut scenario = scenario();
+        admit(&mut scenario, 1);
+        count(&mut scenario, &[seen(30, 30)]);
+        let from = scenario.group.log.len();
         if shows_at != ProveNoWriters {
-            finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+            finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
         }
-        finish(&mut night, shows_at, |_| vec![with(StepValue::Loss, "2")]);
-        assert!(!night.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
-        night.group.lead();
-        assert_eq!(notices(&mut night)[0].0, "back-in-service", "at once");
+        finish(&mut scenario, shows_at, |_| vec![with(StepValue::Loss, "2")]);
+        assert!(!scenario.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
+        scenario.group.lead();
+        assert_eq!(notices(&mut scenario)[0].0, "back-in-service", "at once");
         if shows_at != ProveNoWriters {
-            finish(&mut night, OpenDoor, |_| vec![with(StepValue::OpenedMark, "second")]);
+            finish(&mut scenario, Unlock, |_| vec![with(StepValue::OpenedMark, "second")]);
         }
-        night.group.responses.clear();
-        assert_eq!((settles(&mut night), admitted(&night)), ("halted", 3));
-        let rollout = night.rollout();
+        scenario.group.responses.clear();
+        assert_eq!((settles(&mut scenario), admitted(&scenario)), ("halted", 3));
+        let rollout = scenario.rollout();
         assert_eq!(rollout.halted().unwrap().code(), "back-in-service");
         assert_eq!(
-            (rollout.owed_open().count(), &*rollout.outputs[&StepValue::OpenedMark.of(&main())]),
+            (rollout.changes_to_revert().count(), &*rollout.outputs[&StepValue::OpenedMark.of(&main())]),
             (0, "first")
         );
-        assert!(!done(&night.group, &rollout.plan, from).contains(&RestoreDatabase));
+        assert!(!done(&scenario.group, &rollout.plan, from).contains(&RestoreDatabase));
         let rollback = Command::Rollback { rollout: rollout.id, reason: "bad".into(), accept_loss: true };
         let (command, end) =
             if shows_at == ProveNoWriters { (Command::Resume, "completed") } else { (rollback, "restored") };
-        assert_eq!(operator(&mut night, command), "applied");
-        assert_eq!(settles(&mut night), end);
+        assert_eq!(operator(&mut scenario, command), "applied");
+        assert_eq!(settles(&mut scenario), end);
     }
 }
 
@@ -270,27 +270,27 @@ fn rows_in_exempt_tables_stop_a_restore_only_if_a_user_may_have_written_them() {
         (1, "1", "0", "halted"),
         (1, "unknown", "0", "halted"),
     ] {
-        let mut night = night_with("on_failure = \"rollback\"", &["nodes"]);
-        admit(&mut night, members);
+        let mut scenario = scenario_with("on_failure = \"rollback\"", &["nodes"]);
+        admit(&mut scenario, members);
         if members == 0 {
-            fail(&mut night, Prove);
+            fail(&mut scenario, Prove);
         } else {
-            count(&mut night, &[seen(30, 30)]);
+            count(&mut scenario, &[seen(30, 30)]);
             for _ in 0..3 {
-                finish(&mut night, Drain, |drain| {
+                finish(&mut scenario, Drain, |drain| {
                     let Action::Drain(at) = &drain.step.action else { unreachable!() };
                     vec![(good_key(at), good_answers.to_owned())]
                 });
             }
-            night.group.responses.clear();
+            scenario.group.responses.clear();
         }
-        finish(&mut night, ProveNoWriters, |_| {
+        finish(&mut scenario, ProveNoWriters, |_| {
             vec![with(StepValue::Loss, "1"), with(StepValue::LossNotExempt, rest)]
         });
-        assert_eq!(settles(&mut night), end, "{members} {good_answers} {rest}");
+        assert_eq!(settles(&mut scenario), end, "{members} {good_answers} {rest}");
     }
-    let mut night = night_with("on_failure = \"rollback\"", &["nodes"]);
-    assert_eq!(night.until(OpenDoor).inputs[EXEMPT_TABLES], r#"["nodes"]"#);
+    let mut scenario = scenario_with("on_failure = \"rollback\"", &["nodes"]);
+    assert_eq!(scenario.until(Unlock).inputs[EXEMPT_TABLES], r#"["nodes"]"#);
 }
 
 #[test]
@@ -322,27 +322,27 @@ fn the_plan_exempts_what_the_trial_saw_unless_the_cluster_file_says_otherwise() 
 
 #[test]
 fn the_last_member_is_watched_and_drained_if_it_alone_fails() {
-    let mut night = night();
-    admit(&mut night, 3);
-    count(&mut night, &[seen(0, 50), seen(0, 50), seen(1, 1)]);
-    assert_eq!(settles(&mut night), "running");
-    count(&mut night, &[seen(0, 60), seen(0, 60), seen(10, 10)]);
-    let (plan, from) = (night.rollout().plan.clone(), night.group.log.len());
-    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 2));
-    assert_eq!(done(&night.group, &plan, from), [Drain, StopService]);
-    assert_eq!(Vec::from_iter(night.rollout().set_aside()), [&member("n3")]);
+    let mut scenario = scenario();
+    admit(&mut scenario, 3);
+    count(&mut scenario, &[seen(0, 50), seen(0, 50), seen(1, 1)]);
+    assert_eq!(settles(&mut scenario), "running");
+    count(&mut scenario, &[seen(0, 60), seen(0, 60), seen(10, 10)]);
+    let (plan, from) = (scenario.rollout().plan.clone(), scenario.group.log.len());
+    assert_eq!((settles(&mut scenario), admitted(&scenario)), ("halted", 2));
+    assert_eq!(done(&scenario.group, &plan, from), [Drain, StopService]);
+    assert_eq!(Vec::from_iter(scenario.rollout().set_aside()), [&member("n3")]);
 }
 
 #[test]
 fn a_rollout_does_not_complete_while_requests_get_no_answer() {
-    let mut night = night();
-    admit(&mut night, 3);
-    count(&mut night, &[Responses { waiting: 9, ..seen(0, 0) }; 3]);
-    night.group.clock += 40_000;
-    assert_eq!(settles(&mut night), "running");
-    night.group.clock += 40_000;
-    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
-    assert_eq!(settles(&mut night), "restored");
+    let mut scenario = scenario();
+    admit(&mut scenario, 3);
+    count(&mut scenario, &[Responses { waiting: 9, ..seen(0, 0) }; 3]);
+    scenario.group.clock += 40_000;
+    assert_eq!(settles(&mut scenario), "running");
+    scenario.group.clock += 40_000;
+    finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut scenario), "restored");
 }
 
 #[test]
@@ -350,50 +350,50 @@ fn a_dead_member_is_left_behind_in_the_direction_in_which_it_is_harmless() {
     for (is_guarded, dies_at, end) in [
         (true, UpgradeDatabase, "completed"),
         (false, UpgradeDatabase, "restored"),
-        (false, OpenDoor, "completed"),
+        (false, Unlock, "completed"),
         // Nobody knows which release it has.
         (false, SwitchRelease, "halted"),
     ] {
-        let mut night = night();
+        let mut scenario = scenario();
         for _ in 0..3 {
-            finish(&mut night, StopService, |stop| {
+            finish(&mut scenario, StopService, |stop| {
                 Vec::from_iter((!is_guarded).then(|| (unguarded_key(&stop.attempt.member), String::new())))
             });
         }
-        night.until(dies_at);
-        let dead = bystander(&night);
-        dies(&mut night, &dead);
+        scenario.until(dies_at);
+        let dead = bystander(&scenario);
+        dies(&mut scenario, &dead);
         if end == "restored" {
-            finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+            finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
         }
-        assert_eq!(settles(&mut night), end, "{is_guarded} {dies_at}");
-        assert_eq!(night.group.state.excluded.contains_key(&dead), end != "halted");
+        assert_eq!(settles(&mut scenario), end, "{is_guarded} {dies_at}");
+        assert_eq!(scenario.group.state.excluded.contains_key(&dead), end != "halted");
         if end == "halted" {
-            let facts = night.group.facts();
-            let first = why(&night.group.state, &facts).remove(0).actions.remove(0).choice;
+            let facts = scenario.group.facts();
+            let first = why(&scenario.group.state, &facts).remove(0).actions.remove(0).choice;
             assert_eq!(first, Choice::Exclude { member: dead.clone(), powered_off: true });
             assert_eq!(
                 operator(
-                    &mut night,
+                    &mut scenario,
                     Command::Exclude { member: dead, reason: "dead".into(), powered_off: true }
                 ),
                 "applied"
             );
-            assert_eq!(settles(&mut night), "completed");
+            assert_eq!(settles(&mut scenario), "completed");
         } else {
-            assert!(notices(&mut night).contains(&("excluded".to_owned(), Users::Served)));
+            assert!(notices(&mut scenario).contains(&("excluded".to_owned(), Users::Served)));
         }
     }
 }
 
 #[test]
 fn requests_are_held_until_a_member_that_is_alive_is_admitted() {
-    let mut night = night();
-    night.until(UpgradeDatabase);
-    let dead = bystander(&night);
-    dies(&mut night, &dead);
-    assert_eq!(settles(&mut night), "completed");
-    let rollout = &night.group.state.history[0];
+    let mut scenario = scenario();
+    scenario.until(UpgradeDatabase);
+    let dead = bystander(&scenario);
+    dies(&mut scenario, &dead);
+    assert_eq!(settles(&mut scenario), "completed");
+    let rollout = &scenario.group.state.history[0];
     let first = |kind| {
         let steps = rollout.plan.steps.iter().filter(|step| step.action.kind() == kind);
         let times = steps.filter_map(|step| match rollout.phase(step.id) {
@@ -408,73 +408,73 @@ fn requests_are_held_until_a_member_that_is_alive_is_admitted() {
 #[test]
 fn a_backup_that_a_silent_agent_may_still_write_is_not_relied_on() {
     let cluster = UNATTENDED_SAMPLE.replace(r#"["db1", "n3"]"#, r#"["n3", "db1"]"#);
-    let mut night = night_of(&cluster, "on_failure = \"rollback\"", &[]);
-    assert_eq!(night.until(ActionKind::Backup).attempt.member, member("n3"));
-    dies(&mut night, &member("n3"));
-    assert_eq!(settles(&mut night), "aborted");
+    let mut scenario = scenario_of(&cluster, "on_failure = \"rollback\"", &[]);
+    assert_eq!(scenario.until(ActionKind::Backup).attempt.member, member("n3"));
+    dies(&mut scenario, &member("n3"));
+    assert_eq!(settles(&mut scenario), "aborted");
 }
 
 #[test]
 fn a_member_that_was_not_stopped_is_left_behind_only_with_the_old_release() {
-    let mut night = night();
-    let stop = night.until(StopService);
-    dies(&mut night, &stop.attempt.member);
-    assert_eq!(settles(&mut night), "aborted");
+    let mut scenario = scenario();
+    let stop = scenario.until(StopService);
+    dies(&mut scenario, &stop.attempt.member);
+    assert_eq!(settles(&mut scenario), "aborted");
 }
 
 #[test]
 fn the_loss_of_the_migrating_node_ends_served_by_itself_or_by_the_first_advice() {
-    let mut night = night();
-    night.group.leader = member("db1");
-    night.lose("25");
-    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
-    assert_eq!(settles(&mut night), "restored");
+    let mut scenario = scenario();
+    scenario.group.leader = member("db1");
+    scenario.lose("25");
+    finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut scenario), "restored");
 
-    let mut night = night_with("on_failure = \"halt\"", &[]);
-    night.group.leader = member("db1");
-    night.lose("25");
-    assert_eq!(settles(&mut night), "halted");
-    let facts = night.group.facts();
-    let first = why(&night.group.state, &facts).remove(0).actions.remove(0).choice;
+    let mut scenario = scenario_with("on_failure = \"halt\"", &[]);
+    scenario.group.leader = member("db1");
+    scenario.lose("25");
+    assert_eq!(settles(&mut scenario), "halted");
+    let facts = scenario.group.facts();
+    let first = why(&scenario.group.state, &facts).remove(0).actions.remove(0).choice;
     assert_eq!(first, Choice::Takeover { database: main(), restore_first: true });
-    assert_eq!(night.restore_first(), "applied");
-    night.group.left = "26".into();
-    assert_eq!(settles(&mut night), "completed");
+    assert_eq!(scenario.restore_first(), "applied");
+    scenario.group.left = "26".into();
+    assert_eq!(settles(&mut scenario), "completed");
 }
 
 #[test]
 fn an_agent_that_is_back_in_time_lets_the_upgrade_go_on() {
-    let mut night = night();
-    let stage = night.until(ActionKind::StageRelease);
-    dies(&mut night, &stage.attempt.member);
-    assert_eq!(settles(&mut night), "halted", "users are served, so it waits");
-    night.group.up.insert(stage.attempt.member);
-    assert_eq!(settles(&mut night), "completed");
+    let mut scenario = scenario();
+    let stage = scenario.until(ActionKind::StageRelease);
+    dies(&mut scenario, &stage.attempt.member);
+    assert_eq!(settles(&mut scenario), "halted", "users are served, so it waits");
+    scenario.group.up.insert(stage.attempt.member);
+    assert_eq!(settles(&mut scenario), "completed");
 }
 
 #[test]
 fn an_outage_that_is_too_long_goes_on_if_it_cannot_go_back() {
-    let mut night = night_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
-    admit(&mut night, 0);
-    night.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
-    night.group.clock += 21_000;
-    assert_eq!(settles(&mut night), "completed");
-    assert_eq!(night.group.state.history[0].incidents.halts.len(), 1);
+    let mut scenario = scenario_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
+    admit(&mut scenario, 0);
+    scenario.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
+    scenario.group.clock += 21_000;
+    assert_eq!(settles(&mut scenario), "completed");
+    assert_eq!(scenario.group.state.history[0].incidents.halts.len(), 1);
 }
 
 #[test]
 fn notice_and_status_close_with_the_same_words_which_name_the_step_that_took_too_long() {
-    let mut night = night_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
-    let migration = night.until(UpgradeDatabase);
-    night.group.clock += 21_000;
-    while !night.group.lead().is_empty() {}
-    assert!(night.rollout().is_cancelled(migration.step.id));
+    let mut scenario = scenario_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
+    let migration = scenario.until(UpgradeDatabase);
+    scenario.group.clock += 21_000;
+    while !scenario.group.lead().is_empty() {}
+    assert!(scenario.rollout().is_cancelled(migration.step.id));
     let text = format!("migrate {}: what it last saw", "--größe=1 ".repeat(60));
     let cancelled = OutcomeResult::Failed { code: "LK6113".into(), text, verdict: None };
-    night.group.outcome(&migration.attempt, cancelled);
-    assert_eq!(settles(&mut night), "restored");
-    let (facts, now) = (night.group.facts(), LogTime(night.group.clock));
-    let told = errands(&night.group.state, &facts, now).pop().unwrap().notice.closing.unwrap();
+    scenario.group.outcome(&migration.attempt, cancelled);
+    assert_eq!(settles(&mut scenario), "restored");
+    let (facts, now) = (scenario.group.facts(), LogTime(scenario.group.clock));
+    let told = errands(&scenario.group.state, &facts, now).pop().unwrap().notice.closing.unwrap();
     assert!(told.contains("migrate --größe") && told.contains("what it last saw"), "{told}");
-    assert_eq!(closing(&night.group.state.history[0], Users::Served, None), Some(told));
+    assert_eq!(closing(&scenario.group.state.history[0], Users::Served, None), Some(told));
 }

@@ -4,9 +4,9 @@ use crate::{
     common::{
         SAMPLE, catalog, cluster, cluster_with,
         drive::{Group, bad, person},
-        member,
-        night::Night,
-        observed, plan, plan_from, version,
+        member, observed, plan, plan_from,
+        scenario::Scenario,
+        version,
     },
     every_profile::released,
     products::{PRODUCTS, sample},
@@ -35,7 +35,7 @@ fn removed_profile(name: &str) -> String {
 }
 
 /// The log of 0.5.0 up to the start of a rollout. It has the profile's name, but not its text.
-fn started(text: &str, (name, from, to, schema): (&str, &str, &str, &str)) -> Night {
+fn started(text: &str, (name, from, to, schema): (&str, &str, &str, &str)) -> Scenario {
     let old = removed_profile(name);
     let mut group = Group::at_level(10, text, &old);
     let mut spec = group.state.config.as_ref().unwrap().spec.clone();
@@ -46,7 +46,7 @@ fn started(text: &str, (name, from, to, schema): (&str, &str, &str, &str)) -> Ni
     let made = plan_from(profiles.get(&spec.profile).unwrap(), (Strategy::Offline, false), &spec, &seen, to);
     group.approve_and_start(&group.bound_here(made.unwrap().0));
     assert!(catalog(&group.state.config.as_ref().unwrap().profile).get(&spec.profile).is_none());
-    Night { group }
+    Scenario { group }
 }
 
 #[test]
@@ -70,14 +70,17 @@ fn a_rollout_of_a_removed_profile_completes_or_rolls_back() {
     for (text, product) in FILES.into_iter().zip(PRODUCTS) {
         assert_eq!(started(text, product).ends(), "completed", "{}", product.0);
 
-        let mut night = started(text, product);
-        let migration = night.until(ActionKind::UpgradeDatabase);
-        night.group.outcome(&migration.attempt, bad(None));
-        night.group.work(|_| false);
-        let rollback =
-            Command::Rollback { rollout: night.rollout().id, reason: "it failed".into(), accept_loss: true };
-        night.group.must(Some(&person("ola", Role::Operator)), rollback);
-        assert_eq!(night.ends(), "restored", "{}", product.0);
+        let mut scenario = started(text, product);
+        let migration = scenario.until(ActionKind::UpgradeDatabase);
+        scenario.group.outcome(&migration.attempt, bad(None));
+        scenario.group.work(|_| false);
+        let rollback = Command::Rollback {
+            rollout: scenario.rollout().id,
+            reason: "it failed".into(),
+            accept_loss: true,
+        };
+        scenario.group.must(Some(&person("ola", Role::Operator)), rollback);
+        assert_eq!(scenario.ends(), "restored", "{}", product.0);
     }
 }
 

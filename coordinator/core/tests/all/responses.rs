@@ -4,14 +4,14 @@ use crate::common::{
     SAMPLE,
     drive::{Group, good},
     member,
-    night::Night,
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     observe::Responses,
     plan::{Action, ActionKind},
     rollout::{
         OutcomeResult,
-        responses::{ErrorRate, before_key, cursor_key, judge, queries},
+        responses::{ErrorRate, before_key, cursor_key, error_rate, queries},
     },
     time::{LogTime, Millis},
     view::service::errands,
@@ -33,7 +33,7 @@ fn only_a_clear_rise_counts_and_little_traffic_is_unknown() {
         (of(0, 1000), of(0, 0), ErrorRate::Unknown),
         (of(0, 5), of(30, 100), ErrorRate::Unknown),
     ] {
-        assert_eq!(judge(before, after, Millis(0)), wanted, "{before}, then {after}");
+        assert_eq!(error_rate(before, after, Millis(0)), wanted, "{before}, then {after}");
     }
 }
 
@@ -57,8 +57,8 @@ fn refusals_and_silence_fail_a_release_only_when_nothing_harmless_explains_them(
         ("no answers", waiting(0), Unknown, Risen),
         ("long polls", waiting(3), Unknown, Unknown),
     ] {
-        let found =
-            [0, 90].map(|seconds| judge(logged(&[(200, 990), (404, 10)]), after, Millis::from_secs(seconds)));
+        let found = [0, 90]
+            .map(|seconds| error_rate(logged(&[(200, 990), (404, 10)]), after, Millis::from_secs(seconds)));
         assert_eq!(found, [at_first, at_last], "{what}");
     }
 }
@@ -76,7 +76,7 @@ fn a_steady_two_percent_never_looks_like_a_rise_and_failing_writes_always_do() {
             let mut after = Responses::default();
             let risen = (0..500).any(|_| {
                 after = of(after.errors + u64::from(chance(percent)), after.total + 1);
-                judge(before, after, Millis(0)) == ErrorRate::Risen
+                error_rate(before, after, Millis(0)) == ErrorRate::Risen
             });
             assert_eq!(risen, rises, "{before}, then {after}");
         }
@@ -92,55 +92,55 @@ fn a_request_cannot_forge_its_status_in_an_access_log() {
 }
 
 /// A rollout whose first member has just been admitted.
-fn admitted() -> Night {
+fn admitted() -> Scenario {
     let mut group = Group::new(&format!(
         "{SAMPLE}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
     ));
     group.approve_and_start(&group.plan("26.5.0"));
-    let mut night = Night { group };
+    let mut scenario = Scenario { group };
     for _ in 0..3 {
-        let drain = night.until(ActionKind::Drain);
+        let drain = scenario.until(ActionKind::Drain);
         let mut result = good(&drain);
         if let (Action::Drain(at), OutcomeResult::Done { outputs, .. }) = (&drain.step.action, &mut result) {
             outputs.insert(before_key(at), serde_json::to_string(&of(2, 100)).unwrap());
             outputs.insert(cursor_key(at), "here".to_owned());
         }
-        night.group.outcome(&drain.attempt, result);
+        scenario.group.outcome(&drain.attempt, result);
     }
-    let admission = night.until(ActionKind::Admit);
-    night.group.finish(&admission);
-    night
+    let admission = scenario.until(ActionKind::Admit);
+    scenario.group.finish(&admission);
+    scenario
 }
 
-fn report(night: &mut Night, first: Responses) -> usize {
-    let asked = queries(&night.group.state, &member("db1"), LogTime(night.group.clock));
+fn report(scenario: &mut Scenario, first: Responses) -> usize {
+    let asked = queries(&scenario.group.state, &member("db1"), LogTime(scenario.group.clock));
     let counts = [first].into_iter().chain(std::iter::repeat(of(0, 1000)));
-    night.group.responses = asked.into_keys().zip(counts).collect();
-    night.group.responses.len()
+    scenario.group.responses = asked.into_keys().zip(counts).collect();
+    scenario.group.responses.len()
 }
 
 #[test]
 fn a_rise_halts_the_rollout_until_an_operator_resumes_it() {
-    let mut night = admitted();
-    assert_eq!(report(&mut night, of(2, 100)), 1);
-    night.group.lead();
-    assert!(!night.halted());
-    report(&mut night, of(50, 100));
-    night.group.lead();
-    assert_eq!(night.rollout().halted().unwrap().code(), "errors-rose");
-    assert_eq!(night.resume(), "applied");
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = admitted();
+    assert_eq!(report(&mut scenario, of(2, 100)), 1);
+    scenario.group.lead();
+    assert!(!scenario.halted());
+    report(&mut scenario, of(50, 100));
+    scenario.group.lead();
+    assert_eq!(scenario.rollout().halted().unwrap().code(), "errors-rose");
+    assert_eq!(scenario.resume(), "applied");
+    assert_eq!(scenario.ends(), "completed");
 }
 
 #[test]
 fn after_completion_one_bad_member_raises_a_notice_while_the_upgrade_is_watched() {
-    let mut night = admitted();
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = admitted();
+    assert_eq!(scenario.ends(), "completed");
     let mut told = |first, later| {
-        night.group.clock += later;
-        report(&mut night, first);
-        let facts = night.group.facts();
-        let due = errands(&night.group.state, &facts, LogTime(night.group.clock));
+        scenario.group.clock += later;
+        report(&mut scenario, first);
+        let facts = scenario.group.facts();
+        let due = errands(&scenario.group.state, &facts, LogTime(scenario.group.clock));
         due.iter().any(|errand| errand.notice.code == "errors-rose")
     };
     assert!(!told(of(2, 100), 0));

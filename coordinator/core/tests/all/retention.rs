@@ -311,9 +311,9 @@ fn a_failed_database_expires_only_if_nobody_else_is_known_to_have_written() {
         let feature = if report.is_some() { FEATURE } else { LEFT_FEATURE };
         let mut group = Group::at_level(feature, &file("keep_upgrades = 1"), "");
         start(&mut group, 1, Strategy::Offline);
-        let mut night = crate::common::night::Night { group };
-        crate::other_writes::fail_migration(&mut night, "24", report.as_ref());
-        let group = &mut night.group;
+        let mut scenario = crate::common::scenario::Scenario { group };
+        crate::other_writes::fail_migration(&mut scenario, "24", report.as_ref());
+        let group = &mut scenario.group;
         roll_back(group, "restored");
         upgrade(group, 1);
         tidy(group);

@@ -5,7 +5,7 @@ use crate::{
     common::{
         SAMPLE, cluster,
         drive::{Group, done, person},
-        night::code,
+        scenario::code,
         version,
     },
 };
@@ -157,7 +157,7 @@ fn users_are_out_again_and_nothing_more_is_lost_once_the_backup_is_restored() {
     let (mut group, id) = completed(Strategy::Offline);
     approve(&mut group);
     assert_eq!(roll_back(&mut group, id), "applied");
-    for (done, backups) in [(ActionKind::ShutDoor, 1), (ActionKind::OpenDoor, 0)] {
+    for (done, backups) in [(ActionKind::LockOut, 1), (ActionKind::Unlock, 0)] {
         group.work(|group| {
             group.state.rollout.as_ref().is_some_and(|rollout| {
                 rollout.plan.restore.iter().any(|step| step.action.kind() == done && rollout.is_done(step.id))

@@ -51,7 +51,7 @@ fn a_restart_takes_each_member_through_whole() {
 }
 
 #[test]
-fn another_release_is_staged_before_and_switched_back_on_the_way_back() {
+fn another_release_is_staged_before_and_switched_back_in_a_rollback() {
     use ActionKind as A;
     let plan = made("20.6.2");
     let forward =
@@ -125,7 +125,7 @@ fn every_edge_of_a_pass_matters() {
                 }
                 if way == Direction::Undo {
                     let mut always = plan.clone();
-                    step(&mut always, &|s| s.while_owed = None);
+                    step(&mut always, &|s| s.while_changed = None);
                     prop_or(lint(&always).errors() > 0, &plan, way, at, "is taken always");
                 }
             }
@@ -274,7 +274,10 @@ fn an_abort_puts_back_the_member_that_is_out() {
                 let done = group.state.history.back();
                 let done = done.unwrap_or_else(|| panic!("{to} after {turns} turns: {whys:#?}"));
                 assert!(matches!(done.status(), Status::Aborted { .. }), "{:?}", done.status());
-                assert!(done.owed.values().all(|owed| !owed.state.is_open()), "owed_settled");
+                assert!(
+                    done.temporary_changes.values().all(|change| !change.state.is_open()),
+                    "owed_settled"
+                );
             }
         }
     }

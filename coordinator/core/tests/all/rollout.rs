@@ -4,8 +4,8 @@
 use crate::common::{
     self,
     drive::{Group, bad, person},
-    night::Night,
     play::{Move, Play, failed, feature, moves, policy},
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     identity::Role,
@@ -73,10 +73,10 @@ fn a_recovery_in_the_middle_of_the_outage_ends() {
         let begin = begin.chars().map(|c| if c == 'L' { Move::Lead } else { Move::Finish(0) });
         for step in begin.chain(rest.iter().cloned()) {
             play.make(&step);
-            play.judge();
+            play.verify();
         }
         assert_eq!(play.settle(), end);
-        play.judge();
+        play.verify();
     }
 }
 
@@ -84,12 +84,12 @@ fn a_recovery_in_the_middle_of_the_outage_ends() {
 #[test]
 fn a_restore_with_a_member_left_out_ends() {
     let (mut play, _) = Play::new();
-    let night = "LFFLLFFLFFLFLLFLFLFLFLLFLFLFLFL";
-    let night = night.chars().map(|c| if c == 'L' { Move::Lead } else { Move::Finish(0) });
+    let scenario = "LFFLLFFLFFLFLLFLFLFLFLLFLFLFLFL";
+    let scenario = scenario.chars().map(|c| if c == 'L' { Move::Lead } else { Move::Finish(0) });
     let begin = std::iter::once(Move::Exclude(12_745_236_343_072_849));
-    for step in begin.chain(night).chain([Move::Fail(0, 0), Move::Restore(false)]) {
+    for step in begin.chain(scenario).chain([Move::Fail(0, 0), Move::Restore(false)]) {
         play.make(&step);
-        play.judge();
+        play.verify();
     }
     assert_eq!(play.settle(), "restored");
 }
@@ -121,17 +121,17 @@ fn the_first_remedy_of_a_halt_is_accepted() {
 /// A set that is cut short stays so. Trying its proof alone again was all that `why` could advise, and never helped.
 #[test]
 fn a_backup_that_its_proof_refuses_is_taken_anew() {
-    let mut night = Night::new(|_| {});
-    let proof = night.until(ActionKind::ProveBackup).attempt;
-    night.group.outcome(&proof, bad(None));
-    night.group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: proof.step });
+    let mut scenario = Scenario::new(|_| {});
+    let proof = scenario.until(ActionKind::ProveBackup).attempt;
+    scenario.group.outcome(&proof, bad(None));
+    scenario.group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: proof.step });
     let kinds = |group: &Group| -> Vec<_> {
         group.assignments().iter().map(|assignment| assignment.step.action.kind()).collect()
     };
-    night.group.lead();
-    assert_eq!(kinds(&night.group), [ActionKind::Backup]);
-    night.until(ActionKind::ProveBackup);
-    assert_eq!(night.ends(), "completed");
+    scenario.group.lead();
+    assert_eq!(kinds(&scenario.group), [ActionKind::Backup]);
+    scenario.until(ActionKind::ProveBackup);
+    assert_eq!(scenario.ends(), "completed");
 }
 
 /// A rejected proposal is not repeated for a while, so one that must be rejected costs outage.
@@ -152,12 +152,12 @@ fn a_leader_proposes_nothing_that_is_rejected() {
 }
 
 #[test]
-fn a_rollout_without_faults_completes_and_owes_nothing() {
+fn a_rollout_without_faults_completes_and_leaves_no_temporary_change() {
     let (mut play, plan) = Play::new();
     assert_eq!(play.settle(), "completed");
-    play.judge();
+    play.verify();
     let done = play.group.state.history.back().unwrap();
-    assert!(!done.owed.is_empty(), "something was changed and given back");
+    assert!(!done.temporary_changes.is_empty(), "something was changed and given back");
     let upgrader = &done.grants.values().next().unwrap().member;
     let starts: Vec<_> = done
         .events
@@ -214,10 +214,10 @@ fn a_lost_upgrader_loses_its_way_in_before_anybody_else_gets_one() {
         "the door is shut on it at once"
     );
     play.group.lead();
-    let shut: Vec<_> = play.group.assignments();
-    assert_eq!(shut.iter().map(|a| a.step.action.kind()).collect::<Vec<_>>(), [ActionKind::CloseGrant]);
-    assert!(shut[0].wanted, "shutting needs no permission");
-    play.judge();
+    let lockout: Vec<_> = play.group.assignments();
+    assert_eq!(lockout.iter().map(|a| a.step.action.kind()).collect::<Vec<_>>(), [ActionKind::CloseGrant]);
+    assert!(lockout[0].wanted, "shutting needs no permission");
+    play.verify();
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn what_does_not_happen_to_me_is_not_my_assignment() {
 #[test]
 fn a_recovered_rollout_halts_claims_its_generation_and_is_carried_on() {
     let (mut play, _) = Play::new();
-    let holder = loop {
+    let migrating_node = loop {
         play.group.lead();
         if let Some(upgrade) = play.group.assignments().into_iter().find(|a| a.step.irreversible) {
             break upgrade.attempt.member;
@@ -245,7 +245,7 @@ fn a_recovered_rollout_halts_claims_its_generation_and_is_carried_on() {
             play.group.finish(&assignment);
         }
     };
-    let survives = play.group.state.nodes.keys().find(|name| **name != holder).unwrap().clone();
+    let survives = play.group.state.nodes.keys().find(|name| **name != migrating_node).unwrap().clone();
     let lost: BTreeSet<_> =
         play.group.state.nodes.keys().filter(|name| **name != survives).cloned().collect();
     let stale = play.group.state.group.as_ref().unwrap().generation;
@@ -267,8 +267,8 @@ fn a_recovered_rollout_halts_claims_its_generation_and_is_carried_on() {
     }
     let claimed = |play: &Play| {
         let rollout = play.group.state.rollout.as_ref().unwrap();
-        let shut = rollout.plan.steps.iter().find(|s| s.action.kind() == ActionKind::ShutDoor).unwrap();
-        match &rollout.steps[&shut.id].phase {
+        let lockout = rollout.plan.steps.iter().find(|s| s.action.kind() == ActionKind::LockOut).unwrap();
+        match &rollout.steps[&lockout.id].phase {
             StepPhase::Done { token, .. } => token.generation > stale,
             _ => false,
         }
@@ -300,6 +300,6 @@ fn a_recovered_rollout_halts_claims_its_generation_and_is_carried_on() {
     }
     assert!(claimed(&play));
     assert_eq!(play.settle(), "completed");
-    play.judge();
+    play.verify();
     assert!(play.group.state.history.back().unwrap().generation > stale);
 }

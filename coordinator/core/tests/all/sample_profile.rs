@@ -235,7 +235,7 @@ fn the_offline_page_is_given_back_on_every_way() {
 }
 
 #[test]
-fn the_slot_of_a_restored_publisher_is_renewed_behind_shut_doors() {
+fn the_slot_of_a_restored_publisher_is_renewed_during_the_lockout() {
     let first = "[[undo]]\nname = \"unlock the database\"";
     assert_eq!(PROFILE.matches(first).count(), 1);
     let text = PROFILE.replace(first, &format!("{}{first}", shown("## After a restore")));
@@ -243,7 +243,7 @@ fn the_slot_of_a_restored_publisher_is_renewed_behind_shut_doors() {
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
     let kinds: Vec<ActionKind> = plan.restore.iter().map(|step| step.action.kind()).collect();
     let at = |kind: ActionKind| kinds.iter().position(|found| *found == kind).unwrap();
-    let order = [ActionKind::RestoreDatabase, ActionKind::Run, ActionKind::OpenDoor].map(at);
+    let order = [ActionKind::RestoreDatabase, ActionKind::Run, ActionKind::Unlock].map(at);
     assert!(order.is_sorted(), "{kinds:?}");
 }
 

@@ -14,7 +14,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::{Action, ActionKind, Phase, Plan, Step, Target},
     profile::{BUILT_IN, ProfileCatalog, read_profile},
-    rollout::{Command, Status, state::OwedState},
+    rollout::{Command, Status, state::RevertState},
 };
 
 const REPLICATED: &str =
@@ -32,10 +32,10 @@ fn started() -> (Group, Plan) {
 #[track_caller]
 fn given_back(group: &Group) -> Status {
     let rollout = group.state.history.back().expect("it is over");
-    assert_eq!(rollout.owed_open().count(), 0);
+    assert_eq!(rollout.changes_to_revert().count(), 0);
     let replication =
-        rollout.owed.iter().find(|(key, _)| key.0 == "main/replication").expect("it was owed").1;
-    assert!(matches!(replication.state, OwedState::Restored { .. }), "{replication:?}");
+        rollout.temporary_changes.iter().find(|(key, _)| key.0 == "main/replication").expect("it was owed").1;
+    assert!(matches!(replication.state, RevertState::Restored { .. }), "{replication:?}");
     rollout.status()
 }
 
@@ -97,7 +97,7 @@ fn a_restore_takes_automatic_starts_away_once_more() {
             group.work(|group| {
                 let rollout = group.state.rollout.as_ref().unwrap();
                 let all_given = plan.steps.iter().filter(gives).all(|step| rollout.is_done(step.id));
-                if given { all_given } else { done(group, &plan, 0).contains(&ActionKind::OpenDoor) }
+                if given { all_given } else { done(group, &plan, 0).contains(&ActionKind::Unlock) }
             });
             let ola = person("ola", Role::Operator);
             group.must(Some(&ola), Command::Pause { reason: "wrong".into() });
@@ -105,7 +105,7 @@ fn a_restore_takes_automatic_starts_away_once_more() {
             group.work(|_| false);
             let rollout = group.state.history.back().expect("it is over");
             assert!(matches!(rollout.status(), Status::Restored { .. }), "{:?}", rollout.status());
-            assert_eq!(rollout.owed_open().count(), 0);
+            assert_eq!(rollout.changes_to_revert().count(), 0);
             let own = |step: &&Step| matches!(step.target, Target::Member(_));
             let changes = plan.restore.iter().filter(own).filter_map(|step| match &step.action {
                 Action::ChangeSetting(setting) => Some((setting.name.as_str(), rollout.is_done(step.id))),
@@ -140,8 +140,8 @@ fn the_linter_knows_how_long_settings_are_held() {
     }
     let mut forgotten = plan;
     let kind = |step: &Step| matches!(step.action, Action::ChangeSetting(_));
-    forgotten.steps.iter_mut().filter(|s| kind(s)).for_each(|s| s.owes = None);
-    assert!(lint(&forgotten).has(FaultCode::LawOwedForward));
+    forgotten.steps.iter_mut().filter(|s| kind(s)).for_each(|s| s.makes_change = None);
+    assert!(lint(&forgotten).has(FaultCode::LawRevertedForward));
 }
 
 /// A subscriber that does not let go is known while users are served: to `check`, and to the last steps before the outage.

@@ -138,7 +138,7 @@ fn settings_of_a_database_are_read_again_by_its_executor() {
         }
     }
     assert!(!upgraders.contains(&"n3".to_owned()), "{upgraders:?}");
-    assert_eq!(read, vec![(ActionKind::AdmitHolder, "n3".to_owned()); 3]);
+    assert_eq!(read, vec![(ActionKind::AdmitMigration, "n3".to_owned()); 3]);
 }
 
 #[test]

@@ -3,9 +3,8 @@
 use crate::common::{
     UNATTENDED_SAMPLE, cluster,
     drive::{Group, bad, person},
-    member,
-    night::{Night, code},
-    observed, plan,
+    member, observed, plan,
+    scenario::{Scenario, code},
 };
 use lockkeeper_core::{
     cluster::read_cluster,
@@ -30,10 +29,10 @@ fn text(witnesses: &str, policy: &str) -> String {
         .replace("[\"db1\", \"n3\"]", "[\"n1\"]")
 }
 
-fn started(witnesses: &str, policy: &str) -> Night {
+fn started(witnesses: &str, policy: &str) -> Scenario {
     let mut group = Group::new(&text(witnesses, policy));
     group.approve_and_start(&group.plan("26.5.0"));
-    Night { group }
+    Scenario { group }
 }
 
 #[test]
@@ -45,7 +44,7 @@ fn the_plan_has_one_warning() {
         assert!(has(FaultCode::SoleAgent) && !has(FaultCode::FewExecutors), "{:?}", report.warnings);
         let linted = lint(&plan);
         assert!(
-            !linted.has(FaultCode::LawExecutorNotHolder) && !linted.has(FaultCode::FewExecutors),
+            !linted.has(FaultCode::LawExecutorNotMigrating) && !linted.has(FaultCode::FewExecutors),
             "{linted}"
         );
     }
@@ -55,67 +54,67 @@ fn the_plan_has_one_warning() {
 fn an_unable_second_executor_does_not_leave_the_member_alone() {
     let spec = cluster(&text(WITNESSES, "").replace("[\"n1\"]", "[\"db1\", \"n1\"]"));
     let mut seen = observed(&spec, "20.6.1", "23");
-    seen.members.get_mut(&member("db1")).unwrap().actions.remove(&ActionKind::ShutDoor);
+    seen.members.get_mut(&member("db1")).unwrap().actions.remove(&ActionKind::LockOut);
     assert!(plan(&spec, &seen, "26.5.0").unwrap_err().has(FaultCode::NobodyMayUpgrade));
 }
 
 #[test]
 fn it_upgrades_and_an_operator_rolls_back() {
     for witnesses in ["", WITNESSES] {
-        let mut night = started(witnesses, "");
-        assert!(night.until(ActionKind::AdmitHolder).inputs.contains_key(SOLE_AGENT));
-        assert_eq!(night.ends(), "completed");
+        let mut scenario = started(witnesses, "");
+        assert!(scenario.until(ActionKind::AdmitMigration).inputs.contains_key(SOLE_AGENT));
+        assert_eq!(scenario.ends(), "completed");
 
-        let mut night = started(witnesses, "");
-        night.until(ActionKind::StartService);
+        let mut scenario = started(witnesses, "");
+        scenario.until(ActionKind::StartService);
         let rollback =
-            Command::Rollback { rollout: night.rollout().id, reason: "slow".into(), accept_loss: true };
-        assert_eq!(code(&night.group.commit(Some(&person("ola", Role::Operator)), rollback)), "applied");
-        assert_eq!(night.ends(), "restored");
+            Command::Rollback { rollout: scenario.rollout().id, reason: "slow".into(), accept_loss: true };
+        assert_eq!(code(&scenario.group.commit(Some(&person("ola", Role::Operator)), rollback)), "applied");
+        assert_eq!(scenario.ends(), "restored");
     }
 }
 
 #[test]
 fn a_failed_step_is_rolled_back_automatically() {
-    use ActionKind::{AdmitHolder, Backup, MintCredential, UpgradeDatabase};
+    use ActionKind::{AdmitMigration, Backup, CreateLogin, UpgradeDatabase};
     for (kind, end) in [
         (Backup, "aborted"),
-        (MintCredential, "aborted"),
-        (AdmitHolder, "aborted"),
+        (CreateLogin, "aborted"),
+        (AdmitMigration, "aborted"),
         (UpgradeDatabase, "restored"),
     ] {
-        let mut night = started("", "on_failure = 'rollback'");
-        night.group.left = "25".into();
-        let assignment = night.until(kind);
-        night.group.outcome(&assignment.attempt, bad(None));
-        assert_eq!(night.ends(), end, "{kind}");
+        let mut scenario = started("", "on_failure = 'rollback'");
+        scenario.group.left = "25".into();
+        let assignment = scenario.until(kind);
+        scenario.group.outcome(&assignment.attempt, bad(None));
+        assert_eq!(scenario.ends(), end, "{kind}");
     }
 }
 
 #[test]
 fn witnesses_wait_for_the_host_and_it_then_locks_its_own_migration_out() {
-    let mut night = started(WITNESSES, "on_failure = 'rollback'");
-    night.group.leader = member("db1");
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.up.remove(&member("n1"));
-    night.group.clock += 60_000;
-    night.group.work(|_| false);
-    assert!(night.halted());
-    night.group.left = "25".into();
-    night.group.outcome(&migration.attempt, bad(None));
-    assert_eq!(night.ends(), "restored");
+    let mut scenario = started(WITNESSES, "on_failure = 'rollback'");
+    scenario.group.leader = member("db1");
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.up.remove(&member("n1"));
+    scenario.group.clock += 60_000;
+    scenario.group.work(|_| false);
+    assert!(scenario.halted());
+    scenario.group.left = "25".into();
+    scenario.group.outcome(&migration.attempt, bad(None));
+    assert_eq!(scenario.ends(), "restored");
 }
 
 #[test]
 fn it_restores_and_migrates_again() {
-    let mut night = started("", "");
-    night.group.left = "25".into();
-    let migration = night.until(ActionKind::UpgradeDatabase);
-    night.group.outcome(&migration.attempt, bad(None));
-    night.close();
-    assert_eq!(night.restore_first(), "applied");
-    night.group.left = "26".into();
-    assert_eq!(night.ends(), "completed");
+    let mut scenario = started("", "");
+    scenario.group.left = "25".into();
+    let migration = scenario.until(ActionKind::UpgradeDatabase);
+    scenario.group.outcome(&migration.attempt, bad(None));
+    scenario.close();
+    assert_eq!(scenario.restore_first(), "applied");
+    scenario.group.left = "26".into();
+    assert_eq!(scenario.ends(), "completed");
 }
 
 #[test]

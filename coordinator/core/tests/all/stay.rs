@@ -3,9 +3,9 @@
 use crate::common::{
     SAMPLE, cases, catalog, cluster_with,
     drive::{Group, LOSS, bad, done, good, person},
-    night::{Night, main},
     observed,
     play::{Move, Play, feature, moves, policy},
+    scenario::{Scenario, main},
     version,
 };
 use lockkeeper_core::{
@@ -17,7 +17,7 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
     rollout::{Command, health::restart_mark, late_stop, strayed},
     view::{
-        breakglass::{Hands, Known, breakglass},
+        breakglass::{Hands, KnownLog, breakglass},
         rollout_view,
     },
 };
@@ -58,23 +58,23 @@ fn planned(cluster: &str, profile: &str) -> (Plan, PlanReport) {
     (plan, report)
 }
 
-fn night() -> Night {
+fn scenario() -> Scenario {
     let mut group = Group::with_profile(&cluster(), &profile());
     let plan = group.plan("26.5.0");
     group.approve_and_start(&plan);
-    Night { group }
+    Scenario { group }
 }
 
 /// What was done of the steps that end the stay, with its target.
-fn ended_by(night: &Night) -> Vec<String> {
-    let rollout = night.group.state.history.back().unwrap();
+fn ended_by(scenario: &Scenario) -> Vec<String> {
+    let rollout = scenario.group.state.history.back().unwrap();
     let steps = rollout.plan.every_step().filter(|step| step.ends_stay && rollout.is_done(step.id));
     steps.map(|step| format!("{} {}", step.action.kind(), step.target)).collect()
 }
 
-fn exclude(night: &mut Night, member: &MemberName) {
+fn exclude(scenario: &mut Scenario, member: &MemberName) {
     let exclude = Command::Exclude { member: member.clone(), reason: "lost".into(), powered_off: false };
-    night.group.must(Some(&person("ada", Role::Admin)), exclude);
+    scenario.group.must(Some(&person("ada", Role::Admin)), exclude);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn the_plan_tells_that_it_stays_and_how_that_ends() {
     let (plan, report) = planned(&cluster(), &profile());
     assert_eq!(plan.feature(), 5, "older agents would take every step");
     let (_, usual) = planned(&cluster(), &profile().replace("stays = true", "stays = false"));
-    assert_eq!(report.owed, usual.owed);
+    assert_eq!(report.temporary_changes, usual.temporary_changes);
     assert!(report.forecast.outage < usual.forecast.outage);
     assert!(report.forecast.total > usual.forecast.total);
     insta::assert_snapshot!(report.text(Glyphs::Ascii));
@@ -143,7 +143,7 @@ fn the_linter_refuses_a_stay_that_does_not_end_in_order() {
         refused(&format!("{at} is always taken"), &|plan| plan.steps[at].ends_stay = false);
     }
     let (drain, close) = (ending(&plan.steps)[0], ending(&plan.restore)[0]);
-    refused("a drain owes nothing", &|plan| plan.steps[drain].owes = None);
+    refused("a drain owes nothing", &|plan| plan.steps[drain].makes_change = None);
     refused("the restore does not wait for the stops", &|plan| free(&mut plan.restore[close]));
     refused("the restore does not wait for it", &|plan| free(&mut plan.restore[close + 1]));
     refused("nothing stays", &|plan| {
@@ -157,28 +157,29 @@ fn the_linter_refuses_a_stay_that_does_not_end_in_order() {
 
 #[test]
 fn the_upgrader_alone_is_restarted_when_all_serve() {
-    let mut night = night();
-    let before = rollout_view(night.rollout());
+    let mut scenario = scenario();
+    let before = rollout_view(scenario.rollout());
     assert_eq!(before.done, 0, "what may never be taken is not counted as done");
-    night.until(ActionKind::OpenDoor);
-    let (holder, ..) = night.grant();
-    assert_eq!(rollout_view(night.rollout()).total, before.total + 6);
-    let (plan, entries) = (night.rollout().plan.clone(), night.group.log.len());
-    let drain = night.until(ActionKind::Drain);
-    let admitted = done(&night.group, &plan, entries).into_iter().filter(|kind| *kind == ActionKind::Admit);
+    scenario.until(ActionKind::Unlock);
+    let (migrating_node, ..) = scenario.grant();
+    assert_eq!(rollout_view(scenario.rollout()).total, before.total + 6);
+    let (plan, entries) = (scenario.rollout().plan.clone(), scenario.group.log.len());
+    let drain = scenario.until(ActionKind::Drain);
+    let admitted =
+        done(&scenario.group, &plan, entries).into_iter().filter(|kind| *kind == ActionKind::Admit);
     assert_eq!((admitted.count(), drain.floor), (3, Some(1)));
-    assert_eq!(night.ends(), "completed");
+    assert_eq!(scenario.ends(), "completed");
     let restart = ["drain front/", "stop-service ", "start-service ", "prove ", "admit front/"];
-    let wanted = restart.map(|step| format!("{step}{holder}"));
-    assert_eq!(ended_by(&night), [&wanted[..], &["close-grant main".to_owned()]].concat());
+    let wanted = restart.map(|step| format!("{step}{migrating_node}"));
+    assert_eq!(ended_by(&scenario), [&wanted[..], &["close-grant main".to_owned()]].concat());
 }
 
 #[test]
-fn a_first_start_that_was_shut_out_is_not_restarted() {
-    let mut night = night();
-    night.group.keeps_login = false;
-    assert_eq!(night.ends(), "completed");
-    assert_eq!(ended_by(&night), Vec::<String>::new());
+fn a_first_start_that_was_locked_out_is_not_restarted() {
+    let mut scenario = scenario();
+    scenario.group.keeps_login = false;
+    assert_eq!(scenario.ends(), "completed");
+    assert_eq!(ended_by(&scenario), Vec::<String>::new());
 }
 
 /// After a failed proof the host is not told of the first start any more, so it starts the service. After a failed admission users
@@ -186,81 +187,85 @@ fn a_first_start_that_was_shut_out_is_not_restarted() {
 #[test]
 fn what_it_fails_is_tried_again_behind_another_start() {
     for (fails, is_told) in [(ActionKind::Prove, false), (ActionKind::Admit, true)] {
-        let mut night = night();
-        let retried = |night: &mut Night| {
-            let failing = night.until(fails);
-            night.group.outcome(&failing.attempt, bad(None));
-            night.group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: failing.step.id });
-            night.group.lead();
-            night.group.assignments().remove(0)
+        let mut scenario = scenario();
+        let retried = |scenario: &mut Scenario| {
+            let failing = scenario.until(fails);
+            scenario.group.outcome(&failing.attempt, bad(None));
+            scenario
+                .group
+                .must(Some(&person("ola", Role::Operator)), Command::Retry { step: failing.step.id });
+            scenario.group.lead();
+            scenario.group.assignments().remove(0)
         };
-        let start = retried(&mut night);
-        assert!(matches!(&start.step.action, Action::StartService(start) if start.member == night.grant().0));
+        let start = retried(&mut scenario);
+        assert!(
+            matches!(&start.step.action, Action::StartService(start) if start.member == scenario.grant().0)
+        );
         assert_eq!(start.inputs.contains_key("stay.main.unit"), is_told, "{fails}");
         // The service is started this time, and the next failure leaves it running.
-        night.group.outcome(&start.attempt, good(&start));
-        let next = retried(&mut night);
+        scenario.group.outcome(&start.attempt, good(&start));
+        let next = retried(&mut scenario);
         if fails == ActionKind::Prove {
             assert!(next.inputs.contains_key(&restart_mark(start.step.id)), "{:?}", next.inputs);
         } else {
             assert_eq!(next.step.action.kind(), fails);
         }
-        assert_eq!(night.ends(), "completed");
+        assert_eq!(scenario.ends(), "completed");
     }
 }
 
 /// A look at the balancer from before the second drain shows the member as let in, long after the first.
 #[test]
 fn only_the_second_drain_keeps_the_upgrader_out() {
-    let mut night = night();
-    night.until(ActionKind::OpenDoor);
-    let second = night.until(ActionKind::Drain);
-    night.group.finish(&second);
-    assert_eq!(strayed(night.rollout(), |step| !step.ends_stay), []);
-    assert_eq!(strayed(night.rollout(), |_| true), [second.step.id]);
+    let mut scenario = scenario();
+    scenario.until(ActionKind::Unlock);
+    let second = scenario.until(ActionKind::Drain);
+    scenario.group.finish(&second);
+    assert_eq!(strayed(scenario.rollout(), |step| !step.ends_stay), []);
+    assert_eq!(strayed(scenario.rollout(), |_| true), [second.step.id]);
 }
 
 #[test]
 fn a_restore_takes_the_login_away_if_it_was_kept() {
     for (fails, ended) in [(ActionKind::UpgradeDatabase, 0), (ActionKind::Admit, 1)] {
-        let mut night = night();
-        let failing = night.until(fails);
-        night.group.outcome(&failing.attempt, bad(None));
-        night.close();
+        let mut scenario = scenario();
+        let failing = scenario.until(fails);
+        scenario.group.outcome(&failing.attempt, bad(None));
+        scenario.close();
         let restore = Command::Restore { reason: "no".into(), accept_loss: Some(LOSS) };
-        night.group.must(Some(&person("ola", Role::Operator)), restore);
-        assert_eq!(night.ends(), "restored");
-        assert_eq!(ended_by(&night), vec!["close-grant main"; ended], "{fails}");
+        scenario.group.must(Some(&person("ola", Role::Operator)), restore);
+        assert_eq!(scenario.ends(), "restored");
+        assert_eq!(ended_by(&scenario), vec!["close-grant main"; ended], "{fails}");
     }
 }
 
 /// The door waits until its agent has stopped the first start, and that must not wait for a drain behind the door.
 #[test]
 fn an_upgrader_that_is_left_out_is_stopped_and_loses_its_login() {
-    let mut night = night();
-    let close = night.until(ActionKind::CloseGrant);
-    night.group.finish(&close);
-    let holder = night.rollout().grants[&main()].member.clone();
-    exclude(&mut night, &holder);
-    night.group.work(|_| false);
-    assert!(late_stop(&night.group.state, &holder, None, Default::default()).is_some());
-    night.group.must(None, Command::LateStop { member: holder });
-    assert_eq!(night.ends(), "completed");
-    assert_eq!(ended_by(&night), ["close-grant main"]);
+    let mut scenario = scenario();
+    let close = scenario.until(ActionKind::CloseGrant);
+    scenario.group.finish(&close);
+    let migrating_node = scenario.rollout().grants[&main()].member.clone();
+    exclude(&mut scenario, &migrating_node);
+    scenario.group.work(|_| false);
+    assert!(late_stop(&scenario.group.state, &migrating_node, None, Default::default()).is_some());
+    scenario.group.must(None, Command::LateStop { member: migrating_node });
+    assert_eq!(scenario.ends(), "completed");
+    assert_eq!(ended_by(&scenario), ["close-grant main"]);
 }
 
 #[test]
 fn the_last_member_that_is_left_waits_for_nobody() {
-    let mut night = night();
-    let admit = night.until(ActionKind::Admit);
-    night.group.finish(&admit);
-    let (holder, ..) = night.grant();
-    let members: Vec<MemberName> = night.rollout().plan.bound.members.keys().cloned().collect();
-    for other in members.iter().filter(|member| **member != holder) {
-        exclude(&mut night, other);
+    let mut scenario = scenario();
+    let admit = scenario.until(ActionKind::Admit);
+    scenario.group.finish(&admit);
+    let (migrating_node, ..) = scenario.grant();
+    let members: Vec<MemberName> = scenario.rollout().plan.bound.members.keys().cloned().collect();
+    for other in members.iter().filter(|member| **member != migrating_node) {
+        exclude(&mut scenario, other);
     }
-    assert_eq!(night.until(ActionKind::Drain).floor, None);
-    assert_eq!(night.ends(), "completed");
+    assert_eq!(scenario.until(ActionKind::Drain).floor, None);
+    assert_eq!(scenario.ends(), "completed");
 }
 
 /// Answers with what it was asked for.
@@ -271,7 +276,7 @@ impl Hands for Echo {
         vec![action.kind().to_string()]
     }
 
-    fn holder_out(&self, _: &Plan, _: &DatabaseName, _: Token) -> Vec<String> {
+    fn lock_out_migration(&self, _: &Plan, _: &DatabaseName, _: Token) -> Vec<String> {
         vec!["holder out".to_owned()]
     }
 
@@ -286,18 +291,18 @@ impl Hands for Echo {
 
 #[test]
 fn whoever_goes_on_by_hand_is_told_to_end_the_stay() {
-    let mut night = night();
-    night.until(ActionKind::Drain);
-    let lines = |night: &Night| {
-        let known = Known { committed: &night.group.state, last: &night.group.state };
+    let mut scenario = scenario();
+    scenario.until(ActionKind::Drain);
+    let lines = |scenario: &Scenario| {
+        let known = KnownLog { committed: &scenario.group.state, last: &scenario.group.state };
         let sheet = breakglass(known, &Echo).rollout.unwrap();
         let forward: Vec<String> = sheet.forward.into_iter().flat_map(|step| step.lines).collect();
         (forward.join(", "), sheet.backups.into_iter().flat_map(|set| set.lines).collect::<Vec<_>>())
     };
-    assert!(!lines(&night).0.contains("stop unit"));
-    night.until(ActionKind::OpenDoor);
-    night.until(ActionKind::Drain);
-    let (forward, restore) = lines(&night);
+    assert!(!lines(&scenario).0.contains("stop unit"));
+    scenario.until(ActionKind::Unlock);
+    scenario.until(ActionKind::Drain);
+    let (forward, restore) = lines(&scenario);
     assert_eq!(forward, "drain, stop unit, stop-service, stop unit, start-service, prove, admit, holder out");
     let commands: Vec<&String> = restore.iter().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(commands, ["stop unit", "holder out", "restore"]);

@@ -2,7 +2,7 @@
 
 use crate::common::{
     drive::{bad, person},
-    night::Night,
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     identity::Role,
@@ -17,54 +17,54 @@ const WRITTEN: &str = include_str!("stored/rollouts-0.1.0.txt");
 /// Every way a rollout can go, moving, paused, halted and ended.
 fn moments() -> Vec<(&'static str, State)> {
     let mut all = Vec::new();
-    let says = |night: &mut Night, command| {
-        let reply = night.group.commit(Some(&person("ola", Role::Operator)), command);
+    let says = |scenario: &mut Scenario, command| {
+        let reply = scenario.group.commit(Some(&person("ola", Role::Operator)), command);
         assert!(matches!(reply, Reply::Applied { .. }), "{reply:?}");
     };
     let pause = || Command::Pause { reason: "lunch".into() };
     let restore = |accept_loss| Command::Restore { reason: "too slow".into(), accept_loss };
-    let fails = |night: &mut Night, kind| {
-        let attempt = night.until(kind).attempt;
-        night.group.outcome(&attempt, bad(None));
+    let fails = |scenario: &mut Scenario, kind| {
+        let attempt = scenario.until(kind).attempt;
+        scenario.group.outcome(&attempt, bad(None));
     };
 
-    let mut night = Night::of_builds(1, |_| {});
-    all.push(("running", night.group.state.clone()));
-    let stop = night.until(ActionKind::StopService).attempt;
-    says(&mut night, pause());
-    all.push(("paused", night.group.state.clone()));
-    night.group.outcome(&stop, bad(None));
-    all.push(("halted while paused", night.group.state.clone()));
-    says(&mut night, Command::Abort { reason: "not today".into() });
-    all.push(("aborting", night.group.state.clone()));
-    fails(&mut night, ActionKind::Admit);
-    all.push(("halted while aborting", night.group.state.clone()));
-    let failed = night.group.log.last().unwrap().1.command.clone();
+    let mut scenario = Scenario::of_builds(1, |_| {});
+    all.push(("running", scenario.group.state.clone()));
+    let stop = scenario.until(ActionKind::StopService).attempt;
+    says(&mut scenario, pause());
+    all.push(("paused", scenario.group.state.clone()));
+    scenario.group.outcome(&stop, bad(None));
+    all.push(("halted while paused", scenario.group.state.clone()));
+    says(&mut scenario, Command::Abort { reason: "not today".into() });
+    all.push(("aborting", scenario.group.state.clone()));
+    fails(&mut scenario, ActionKind::Admit);
+    all.push(("halted while aborting", scenario.group.state.clone()));
+    let failed = scenario.group.log.last().unwrap().1.command.clone();
     let Command::Outcome { attempt, .. } = failed else { panic!("{failed:?}") };
-    says(&mut night, Command::Retry { step: attempt.step });
-    assert_eq!(night.ends(), "aborted");
-    all.push(("aborted", night.group.state.clone()));
+    says(&mut scenario, Command::Retry { step: attempt.step });
+    assert_eq!(scenario.ends(), "aborted");
+    all.push(("aborted", scenario.group.state.clone()));
 
-    let mut night = Night::of_builds(1, |_| {});
-    night.until(ActionKind::SwitchRelease);
-    all.push(("running past no return", night.group.state.clone()));
-    says(&mut night, pause());
-    all.push(("paused past no return", night.group.state.clone()));
-    says(&mut night, Command::Resume);
-    fails(&mut night, ActionKind::StartService);
-    all.push(("halted past no return", night.group.state.clone()));
-    says(&mut night, restore(None));
-    all.push(("restoring", night.group.state.clone()));
-    fails(&mut night, ActionKind::ProveNoWriters);
-    all.push(("halted while restoring", night.group.state.clone()));
-    says(&mut night, restore(Some(17)));
-    all.push(("restoring, a loss is accepted", night.group.state.clone()));
-    assert_eq!(night.ends(), "restored");
-    all.push(("restored", night.group.state.clone()));
+    let mut scenario = Scenario::of_builds(1, |_| {});
+    scenario.until(ActionKind::SwitchRelease);
+    all.push(("running past no return", scenario.group.state.clone()));
+    says(&mut scenario, pause());
+    all.push(("paused past no return", scenario.group.state.clone()));
+    says(&mut scenario, Command::Resume);
+    fails(&mut scenario, ActionKind::StartService);
+    all.push(("halted past no return", scenario.group.state.clone()));
+    says(&mut scenario, restore(None));
+    all.push(("restoring", scenario.group.state.clone()));
+    fails(&mut scenario, ActionKind::ProveNoWriters);
+    all.push(("halted while restoring", scenario.group.state.clone()));
+    says(&mut scenario, restore(Some(17)));
+    all.push(("restoring, a loss is accepted", scenario.group.state.clone()));
+    assert_eq!(scenario.ends(), "restored");
+    all.push(("restored", scenario.group.state.clone()));
 
-    let mut night = Night::of_builds(1, |_| {});
-    assert_eq!(night.ends(), "completed");
-    all.push(("completed", night.group.state.clone()));
+    let mut scenario = Scenario::of_builds(1, |_| {});
+    assert_eq!(scenario.ends(), "completed");
+    all.push(("completed", scenario.group.state.clone()));
     all
 }
 

@@ -36,7 +36,7 @@ fn is_done(group: &Group, kind: ActionKind) -> bool {
 #[test]
 fn a_member_that_was_let_in_is_taken_out_again_also_in_a_halt() {
     let mut group = started();
-    group.work(|group| is_done(group, ActionKind::ShutDoor));
+    group.work(|group| is_done(group, ActionKind::LockOut));
     let cause = HaltCause::NoAnswer { member: member("n1"), step: StepId(1) };
     group.must(None, Command::Halt { rollout: rollout(&group).id, cause });
     let again = strayed(rollout(&group), of_n2);
@@ -52,14 +52,14 @@ fn a_member_that_was_let_in_is_taken_out_again_also_in_a_halt() {
     let [assignment] = assignments.as_slice() else { panic!("{assignments:?}") };
     assert!(assignment.wanted);
     let intent =
-        Command::OwedIntent { attempt: assignment.attempt.clone(), captured: "ready by a reload".into() };
+        Command::RecordChange { attempt: assignment.attempt.clone(), captured: "ready by a reload".into() };
     assert!(matches!(group.commit(None, intent), Reply::Applied { .. }));
     group.finish(assignment);
     assert!(rollout(&group).is_settled(*drain) && matches!(rollout(&group).status(), Status::Halted { .. }));
     // What is given back in the end is what was there before all this.
     let step = rollout(&group).step(*drain).unwrap();
-    let owed = &rollout(&group).owed[step.owes.as_ref().unwrap()];
-    assert_eq!(owed.captured, original(&step.action));
+    let change = &rollout(&group).temporary_changes[step.makes_change.as_ref().unwrap()];
+    assert_eq!(change.captured, original(&step.action));
 }
 
 /// One bad look at the balancer is no end of the watch over a member that is out, however many failures the plan bears.
@@ -71,7 +71,7 @@ fn a_repetition_that_fails_is_repeated() {
         let mut group = Group::new(&SAMPLE.replace(was, &is));
         let plan = group.plan("26.5.0");
         group.approve_and_start(&plan);
-        group.work(|group| is_done(group, ActionKind::ShutDoor));
+        group.work(|group| is_done(group, ActionKind::LockOut));
         let cause = HaltCause::NoAnswer { member: member("n1"), step: StepId(1) };
         group.must(None, Command::Halt { rollout: rollout(&group).id, cause });
         let [drain] = strayed(rollout(&group), of_n2).try_into().unwrap();

@@ -5,7 +5,7 @@ mod lost_rows;
 
 use crate::common::{SAMPLE, cluster, drive::BEFORE, member, observed, plan, version};
 use lockkeeper_core::{
-    cluster::{Engine, WayBack},
+    cluster::{BackupMethod, Engine},
     ids::DatabaseName,
     plan::{
         ActionKind, Glyphs, Observed, Plan, PlanReport,
@@ -42,7 +42,7 @@ pub fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
         ]
         .into(),
         bytes: 41_230_000_000,
-        way_back: WayBack::Dump,
+        backup_method: BackupMethod::Dump,
         rate: None,
         server: None,
         end: Some(TrialEnd { at: end, verdict, told: "so it was".into() }),
@@ -154,15 +154,16 @@ fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
     assert_eq!(estimates(&planned(known(slow)).0), wanted);
 
     let mut spec = cluster(SAMPLE);
-    let by = |program: &str| WayBack::Program(vec![program.into()]);
-    spec.databases.get_mut(&main()).unwrap().way_back = by("/bin/points");
-    let tried_by = |way_back| known(Trial { way_back, ..tried(TrialVerdict::Succeeded, Millis(0)) });
+    let by = |program: &str| BackupMethod::Program(vec![program.into()]);
+    spec.databases.get_mut(&main()).unwrap().backup_method = by("/bin/points");
+    let tried_by =
+        |backup_method| known(Trial { backup_method, ..tried(TrialVerdict::Succeeded, Millis(0)) });
     let trials = history(&tried_by(by("/bin/points")));
     let seen = Observed { trials: trials.clone(), ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, _) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(estimates(&plan), wanted);
     assert!(lockkeeper_core::preflight::gate::trials(&plan, &trials, plan.observed, false).is_empty());
-    for others in [Trials::new(), tried_by(WayBack::Dump), tried_by(by("/bin/other"))] {
+    for others in [Trials::new(), tried_by(BackupMethod::Dump), tried_by(by("/bin/other"))] {
         let untried =
             lockkeeper_core::preflight::gate::trials(&plan, &history(&others), plan.observed, false);
         assert_eq!(untried.iter().map(|fault| fault.code.as_str()).collect::<Vec<_>>(), ["LK2071"]);
@@ -181,8 +182,8 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
     );
 
     let mut spec = cluster(SAMPLE);
-    spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Copy;
-    let trials = history(&known(Trial { way_back: WayBack::Copy, ..succeeded }));
+    spec.databases.get_mut(&main()).unwrap().backup_method = BackupMethod::Copy;
+    let trials = history(&known(Trial { backup_method: BackupMethod::Copy, ..succeeded }));
     let seen = Observed { trials, ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, report) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();

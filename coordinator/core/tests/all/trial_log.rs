@@ -106,8 +106,8 @@ fn what_a_tool_said_is_cut_for_the_log_and_stays_out_of_the_audit() {
     for refused in [&long, &Trial { end: None, ..trial.clone() }] {
         assert!(matches!(group.commit(None, ended(refused)), Reply::Rejected(Rejection::Limit(_))));
     }
-    let stranger = ended(&Trial { on: member("n9"), ..trial });
-    assert_eq!(group.commit(None, stranger), Reply::Rejected(Rejection::UnknownMember(member("n9"))));
+    let unknown = ended(&Trial { on: member("n9"), ..trial });
+    assert_eq!(group.commit(None, unknown), Reply::Rejected(Rejection::UnknownMember(member("n9"))));
     assert!(group.state.trials.is_empty());
 
     let command = untold_trials(&group.state, &member("n2"), &history([&long])).remove(0);

@@ -113,8 +113,8 @@ fn an_opened_guard_is_kept_and_audited_for_members_only() {
     let used = opening.clone().used(7);
     group.must(None, told(&member, &used));
     assert_eq!(group.state.guard_openings.get(&member), Some(&used));
-    let stranger = MemberName::new("nobody").unwrap();
-    assert!(matches!(rejected(group.commit(None, told(&stranger, &opening))), Rejection::UnknownMember(_)));
+    let unknown = MemberName::new("nobody").unwrap();
+    assert!(matches!(rejected(group.commit(None, told(&unknown, &opening))), Rejection::UnknownMember(_)));
     let long = Opening { reason: "x".repeat(5000), ..opening };
     assert!(matches!(rejected(group.commit(None, told(&member, &long))), Rejection::Limit(_)));
     assert_eq!(group.state.guard_openings.get(&member), Some(&used), "a refused one changes nothing");

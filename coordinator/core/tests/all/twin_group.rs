@@ -148,8 +148,8 @@ fn a_refusal_halts_whatever_the_policy_allows() {
 fn a_refusal_is_said_in_the_place_of_an_earlier_cause() {
     let mut group = started();
     until(&mut group, ActionKind::UpgradeDatabase);
-    let holder = group.state.rollout.as_ref().unwrap().grants[&main_database()].member.clone();
-    group.up.remove(&holder);
+    let migrating_node = group.state.rollout.as_ref().unwrap().grants[&main_database()].member.clone();
+    group.up.remove(&migrating_node);
     group.clock += 60_000;
     group.lead();
     let close = until(&mut group, ActionKind::CloseGrant);

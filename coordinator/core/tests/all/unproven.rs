@@ -51,26 +51,26 @@ fn the_administrator_may_be_an_account_of_windows() {
 
 #[test]
 fn everybody_who_may_upgrade_has_an_account_of_its_own() {
-    let read = |holders: &str| {
-        let text = accepted(&format!("holders = {{ {holders} }}"));
+    let read = |accounts: &str| {
+        let text = accepted(&format!("holders = {{ {accounts} }}"));
         let text = text.replace("user = \"lockkeeper\"", r"user = 'FIRM\lk'");
         read_cluster("cluster.toml", &text, &ProfileCatalog::built_in()).err().map(|report| report.text())
     };
     assert_eq!(read(r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c'"), None);
-    for (holders, told) in [
+    for (accounts, told) in [
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b'", "n3 may run the migration but has no account"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'firm\A'", "share an account"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'c'", "is not a Windows account"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\LK'", "cannot be locked out"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c', n9 = 'FIRM\d'", "n9"),
     ] {
-        let said = read(holders).unwrap_or_default();
-        assert!(said.contains(told), "{holders}: {said}");
+        let said = read(accounts).unwrap_or_default();
+        assert!(said.contains(told), "{accounts}: {said}");
     }
 }
 
 #[test]
-fn a_snapshot_is_a_way_back_of_sql_server_alone() {
+fn a_snapshot_is_a_backup_method_of_sql_server_alone() {
     let spec = cluster(&accepted("way_back = \"snapshot\""));
     let (_, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
     assert!(report.text(Glyphs::Unicode).contains("compare the snapshot"));

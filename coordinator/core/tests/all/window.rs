@@ -22,7 +22,7 @@ const fn open(left: u64, begin: u64) -> Option<Hours> {
     Some(Hours::Open { left: minutes(left), begin: minutes(begin), again: minutes(left + 1_020) })
 }
 
-const SHUT: Option<Hours> = Some(Hours::Shut { again: minutes(90) });
+const CLOSED: Option<Hours> = Some(Hours::Closed { again: minutes(90) });
 
 fn started(by: Strategy, hours: Option<Hours>) -> (Group, Plan) {
     let mut file = SAMPLE.replace("[policy]", &format!("{WINDOW}[policy]"));
@@ -54,7 +54,7 @@ fn done(group: &Group, kind: ActionKind) -> bool {
 
 #[test]
 fn nothing_begins_outside_and_it_goes_on_inside() {
-    let (mut group, _) = started(Strategy::Offline, SHUT);
+    let (mut group, _) = started(Strategy::Offline, CLOSED);
     group.work(|_| false);
     assert!(group.assignments().is_empty());
     let told = waits(&mut group, Word::Window);
@@ -124,7 +124,7 @@ fn what_would_not_be_over_in_time_does_not_begin() {
     group.work(|_| false);
     assert!(!done(&group, ActionKind::Backup) && waits(&mut group, Word::Window).owner == Owner::Rollout);
     // Back it goes at any time.
-    group.hours = SHUT;
+    group.hours = CLOSED;
     group.must(Some(&person("ola", Role::Operator)), Command::Abort { reason: "morning".into() });
     group.work(|_| false);
     assert!(matches!(group.state.history.back().map(|r| r.status()), Some(Status::Aborted { .. })));
@@ -134,7 +134,7 @@ fn what_would_not_be_over_in_time_does_not_begin() {
 fn after_the_point_of_no_return_the_window_holds_nothing_back() {
     let (mut group, _) = started(Strategy::Offline, open(420, 210));
     group.work(|group| group.state.rollout.as_ref().is_some_and(|r| r.no_return().is_some()));
-    group.hours = SHUT;
+    group.hours = CLOSED;
     group.work(|_| false);
     assert!(is_completed(&group));
 }
@@ -143,13 +143,13 @@ fn after_the_point_of_no_return_the_window_holds_nothing_back() {
 fn a_member_that_is_out_is_brought_back_in_also_after_the_end() {
     let (mut group, plan) = started(Strategy::Rolling, open(420, 210));
     group.work(|group| done(group, ActionKind::StopService));
-    group.hours = SHUT;
+    group.hours = CLOSED;
     group.work(|_| false);
     let rollout = group.state.rollout.as_ref().unwrap();
     let count =
         |kind| plan.steps.iter().filter(|s| s.action.kind() == kind && rollout.is_settled(s.id)).count();
     assert_eq!((count(ActionKind::Drain), count(ActionKind::Admit)), (1, 1));
-    assert_eq!(rollout.owed_open().count(), 0);
+    assert_eq!(rollout.changes_to_revert().count(), 0);
     waits(&mut group, Word::Window);
 }
 

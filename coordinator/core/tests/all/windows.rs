@@ -254,8 +254,9 @@ fn nothing_starts_by_itself_before_its_server_is_upgraded() {
             }
             group.work(|_| false);
             let rollout = group.state.history.back().unwrap_or_else(|| panic!("{name} does not end"));
-            let owed = rollout.owed.iter().filter(|(key, _)| key.0.ends_with("/auto-start")).count();
-            assert_eq!((owed, rollout.owed_open().count()), (3, 0), "{name}, aborted: {aborts}");
+            let changes =
+                rollout.temporary_changes.iter().filter(|(key, _)| key.0.ends_with("/auto-start")).count();
+            assert_eq!((changes, rollout.changes_to_revert().count()), (3, 0), "{name}, aborted: {aborts}");
         }
     }
 }

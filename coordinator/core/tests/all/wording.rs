@@ -3,8 +3,8 @@
 use crate::common::{
     self, SAMPLE,
     drive::Group,
-    night::Night,
     play::{Play, moves, policy},
+    scenario::Scenario,
 };
 use lockkeeper_core::{
     plan::ActionKind,
@@ -44,11 +44,11 @@ fn rendered_plans_are_plain() {
 
 #[test]
 fn events_are_stored_as_values_and_only_assignments_are_details() {
-    let mut night = Night::new(|_| {});
-    night.until(ActionKind::UpgradeDatabase);
-    let stored = &night.rollout().events;
+    let mut scenario = Scenario::new(|_| {});
+    scenario.until(ActionKind::UpgradeDatabase);
+    let stored = &scenario.rollout().events;
     assert!(stored.iter().any(|event| matches!(event.kind, EventKind::ChangeRecorded { .. })));
-    for (stored, shown) in stored.iter().zip(view::events(night.rollout())) {
+    for (stored, shown) in stored.iter().zip(view::events(scenario.rollout())) {
         assert!(!matches!(stored.kind, EventKind::Text(_)), "{stored:?}");
         let assigns = matches!(stored.kind, EventKind::Assigned { .. } | EventKind::ExecutorChosen { .. });
         assert_eq!(shown.detail, assigns, "{}", shown.text);

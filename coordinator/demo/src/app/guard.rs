@@ -25,7 +25,7 @@ pub enum Fit {
 /// The application refuses to run.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Refused(pub String);
+pub struct StartRefused(pub String);
 
 /// Compares the database with `version`.
 pub fn look(connection: &Connection, version: AppVersion) -> rusqlite::Result<Fit> {

@@ -1,6 +1,6 @@
 //! What the application writes into its own log and into the audit table. Knows no HTTP and no schema.
 
-use super::Installed;
+use super::AppInstallation;
 use super::release::{self, AppVersion};
 use crate::clock::unix_ms;
 use crate::lines::LineLog;
@@ -30,7 +30,7 @@ pub struct AppLog {
 /// What a log line is about. The names are stable: the demo's report and the oracle read them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Event {
+pub enum AppEventKind {
     /// The process runs and has passed the schema guard; it is warming up.
     Start,
     /// It answers.
@@ -57,7 +57,7 @@ pub enum Event {
 
 #[derive(Serialize)]
 struct Line<'a> {
-    event: Event,
+    event: AppEventKind,
     at: u64,
     member: &'a str,
     pid: u32,
@@ -68,7 +68,7 @@ struct Line<'a> {
 
 impl AppLog {
     /// Reads the release and opens the log.
-    pub fn open(installed: &Installed) -> anyhow::Result<Self> {
+    pub fn open(installed: &AppInstallation) -> anyhow::Result<Self> {
         // A directory: the same command line is given to whichever member is elected to migrate.
         let log = match installed.log.is_dir() {
             true => installed.log.join(format!("app-{}.log", installed.name)),
@@ -86,7 +86,7 @@ impl AppLog {
     }
 
     /// Writes one line; never waits for the disk.
-    pub fn say(&self, event: Event, text: &str) {
+    pub fn say(&self, event: AppEventKind, text: &str) {
         let Who { member, pid, version, token } = &self.who;
         self.lines.write(&Line {
             event,

@@ -1,9 +1,9 @@
 //! `app migrate`: from schema 1 to schema 2 in batches, as a vendor's tool would do it: nothing in it keeps a
 //! second one out. Two at once are found by the row in `upgrade`, which names the run that wrote last.
 
-use super::Installed;
-use super::guard::Refused;
-use super::journal::{AppLog, Event, Who};
+use super::AppInstallation;
+use super::guard::StartRefused;
+use super::journal::{AppEventKind, AppLog, Who};
 use super::release::AppVersion;
 use super::store::{self, What};
 use super::work::{self, Rounds};
@@ -30,7 +30,7 @@ const NOTES_2: &str = "
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    installed: Installed,
+    installed: AppInstallation,
 }
 
 /// One run of the migration.
@@ -62,8 +62,8 @@ pub fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let outcome = upgrade(&log, args);
     match &outcome {
         Ok(line) => writeln!(std::io::stdout(), "{line}").context("cannot write to stdout")?,
-        Err(error) if error.is::<Refused>() => log.say(Event::Refused, &format!("{error:#}")),
-        Err(error) => log.say(Event::Failed, &format!("{error:#}")),
+        Err(error) if error.is::<StartRefused>() => log.say(AppEventKind::Refused, &format!("{error:#}")),
+        Err(error) => log.say(AppEventKind::Failed, &format!("{error:#}")),
     }
     log.finish()?;
     outcome.map(|_| ExitCode::SUCCESS)
@@ -76,13 +76,13 @@ fn upgrade(log: &AppLog, args: &Args) -> anyhow::Result<String> {
     if found == Some(who.version.schema()) {
         store::audit(&connection, who, What::UpgradeNoop, "nothing to do")?;
         let line = format!("nothing to do: the schema is {} already", who.version.schema());
-        log.say(Event::UpgradeNoop, &line);
+        log.say(AppEventKind::UpgradeNoop, &line);
         return Ok(line);
     }
     if who.version != AppVersion::V2 || found != Some(AppVersion::V1.schema()) {
         let version = who.version;
         let found = found.map_or("none".to_owned(), |schema| schema.to_string());
-        return Err(Refused(format!("version {version} cannot migrate from schema {found}")).into());
+        return Err(StartRefused(format!("version {version} cannot migrate from schema {found}")).into());
     }
     let rounds = Rounds(store::setting(&connection, "rounds")?);
     let held = args.installed.log.join(HELD_MIGRATION);
@@ -111,13 +111,13 @@ impl Run<'_> {
             let tenth = done * 10 / total.max(1);
             if tenth > said {
                 said = tenth;
-                self.log.say(Event::UpgradeProgress, &format!("{done} of {total}"));
+                self.log.say(AppEventKind::UpgradeProgress, &format!("{done} of {total}"));
             }
         }
         self.end(connection)?;
         let took = begun.elapsed().as_millis();
         let line = format!("migrated {done} notes from schema 1 to schema 2 in {took} ms");
-        self.log.say(Event::UpgradeEnd, &line);
+        self.log.say(AppEventKind::UpgradeEnd, &line);
         Ok(line)
     }
 
@@ -151,7 +151,7 @@ impl Run<'_> {
             None => format!("run {} over {total} notes", self.id),
             Some((_, _, run)) => format!("run {} goes on after {done} of {total} of run {run}", self.id),
         };
-        self.log.say(Event::UpgradeBegin, &text);
+        self.log.say(AppEventKind::UpgradeBegin, &text);
         Ok((last, done, total))
     }
 
@@ -194,7 +194,7 @@ impl Run<'_> {
         };
         store::corrupt(&change, self.who, &found)?;
         change.commit().context("cannot commit the corruption row")?;
-        self.log.say(Event::Corrupt, &found);
+        self.log.say(AppEventKind::Corrupt, &found);
         anyhow::bail!("{found}");
     }
 
@@ -218,7 +218,7 @@ impl Run<'_> {
         if old != new {
             let found = format!("notes were written during the migration: {old} before, {new} migrated");
             store::corrupt(&change, self.who, &found)?;
-            self.log.say(Event::Corrupt, &found);
+            self.log.say(AppEventKind::Corrupt, &found);
         }
         // `notes_2` takes over the highest id ever given, so that an id is never given twice.
         change.execute_batch(

@@ -20,14 +20,14 @@ use lockkeeper_core::ids::MemberName;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-pub use guard::Refused;
+pub use guard::StartRefused;
 
 /// Exit code when the application refuses: its release does not fit the schema, or an upgrade is open.
 pub const EXIT_REFUSED: u8 = 3;
 
 /// What the application is asked to do.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub enum AppCommand {
     /// Serves notes over HTTP until SIGTERM.
     Serve(serve::Args),
     /// Migrates the database to the schema of the release, in batches.
@@ -47,7 +47,7 @@ pub enum Command {
 
 /// What `serve` and `migrate` are both told.
 #[derive(Debug, clap::Args)]
-pub struct Installed {
+pub struct AppInstallation {
     /// The release directory to run from; its file `VERSION` says which version this is.
     #[arg(long)]
     release: PathBuf,
@@ -65,14 +65,14 @@ pub struct Installed {
     token: Option<String>,
 }
 
-impl Command {
+impl AppCommand {
     /// Runs it to its end.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         match self {
-            Command::Serve(args) => serve::run(&args),
-            Command::Migrate(args) => migrate::run(&args),
-            Command::Seed(args) => seed::run(&args),
-            Command::Release { dir, version } => release::write(&dir, version),
+            AppCommand::Serve(args) => serve::run(&args),
+            AppCommand::Migrate(args) => migrate::run(&args),
+            AppCommand::Seed(args) => seed::run(&args),
+            AppCommand::Release { dir, version } => release::write(&dir, version),
         }
     }
 }

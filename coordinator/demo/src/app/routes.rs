@@ -2,11 +2,11 @@
 //! not its own damages data on purpose and says so, since the products we stand for damage it silently.
 
 use super::guard::{self, Fit};
-use super::journal::{AppLog, Event, Who};
+use super::journal::{AppEventKind, AppLog, Who};
 use super::notes::{self, Draft, Note};
 use super::store;
 use super::work::{self, Rounds};
-use crate::inbound::{Reply, json, read_body, text};
+use crate::inbound::{HttpReply, json, read_body, text};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{ETAG, HeaderValue};
@@ -88,7 +88,7 @@ impl Library {
     }
 
     /// Answers one request; the work on the database runs on a thread that may wait.
-    pub async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Reply {
+    pub async fn answer(self: Arc<Self>, request: Request<Incoming>) -> HttpReply {
         let asked = match understand(request).await {
             Ok(asked) => asked,
             Err(refusal) => return self.signed(refusal),
@@ -97,14 +97,14 @@ impl Library {
         match tokio::task::spawn_blocking(move || library.work(asked)).await {
             Ok(Ok(reply)) => self.signed(reply),
             Ok(Err(error)) => {
-                self.log.say(Event::Failed, &format!("{error:#}"));
+                self.log.say(AppEventKind::Failed, &format!("{error:#}"));
                 self.signed(text(StatusCode::INTERNAL_SERVER_ERROR, "the database could not be used"))
             }
             Err(_) => self.signed(text(StatusCode::INTERNAL_SERVER_ERROR, "the request failed")),
         }
     }
 
-    fn work(&self, asked: Asked) -> rusqlite::Result<Reply> {
+    fn work(&self, asked: Asked) -> rusqlite::Result<HttpReply> {
         let (fit, schema) = {
             let connection = lock(&self.reader);
             (guard::look(&connection, self.who().version)?, store::schema_version(&connection)?)
@@ -130,7 +130,7 @@ impl Library {
         }
     }
 
-    fn read(&self, id: i64) -> rusqlite::Result<Reply> {
+    fn read(&self, id: i64) -> rusqlite::Result<HttpReply> {
         let Some(note) = notes::read(&lock(&self.reader), self.who().version, id)? else {
             return Ok(text(StatusCode::NOT_FOUND, "no such note"));
         };
@@ -145,7 +145,7 @@ impl Library {
 
     /// Acknowledged only after the commit is on the disk. The guard looks again inside the transaction, so that
     /// a schema changed since the first look is never written to silently.
-    fn write(&self, body: &[u8]) -> rusqlite::Result<Reply> {
+    fn write(&self, body: &[u8]) -> rusqlite::Result<HttpReply> {
         let draft: Draft = match serde_json::from_slice(body) {
             Ok(draft) => draft,
             Err(error) => return Ok(text(StatusCode::BAD_REQUEST, &format!("not a note: {error}"))),
@@ -168,17 +168,17 @@ impl Library {
     }
 
     /// One row for each process is enough to make misuse visible; the answer is 500 from then on.
-    fn damage(&self, fit: &Fit) -> rusqlite::Result<Reply> {
+    fn damage(&self, fit: &Fit) -> rusqlite::Result<HttpReply> {
         let found = fit.complaint(self.who()).unwrap_or_default();
         if !self.corrupted.swap(true, Ordering::SeqCst) {
             let found = format!("served on: {found}");
-            self.log.say(Event::Corrupt, &found);
+            self.log.say(AppEventKind::Corrupt, &found);
             store::corrupt(&lock(&self.writer), self.who(), &found)?;
         }
         Ok(text(StatusCode::INTERNAL_SERVER_ERROR, &found))
     }
 
-    fn signed(&self, mut reply: Reply) -> Reply {
+    fn signed(&self, mut reply: HttpReply) -> HttpReply {
         // A member's name is plain ASCII, checked when it was read.
         if let Ok(member) = HeaderValue::from_str(self.who().member.as_str()) {
             reply.headers_mut().insert("x-member", member);
@@ -188,7 +188,7 @@ impl Library {
     }
 }
 
-async fn understand(request: Request<Incoming>) -> Result<Asked, Reply> {
+async fn understand(request: Request<Incoming>) -> Result<Asked, HttpReply> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     Ok(match (&head.method, path) {

@@ -1,8 +1,8 @@
 //! `app serve`: from the schema guard over the warm-up to the last answer after SIGTERM.
 
-use super::Installed;
-use super::guard::{self, Refused};
-use super::journal::{AppLog, Event};
+use super::AppInstallation;
+use super::guard::{self, StartRefused};
+use super::journal::{AppEventKind, AppLog};
 use super::routes::Library;
 use super::store::{self, What};
 use super::work::Rounds;
@@ -25,7 +25,7 @@ const BIND_LIMIT: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    installed: Installed,
+    installed: AppInstallation,
     /// The address to listen on.
     #[arg(long)]
     listen: SocketAddr,
@@ -35,9 +35,9 @@ pub fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let log = AppLog::open(&args.installed)?;
     let outcome = start(&log, args);
     match &outcome {
-        Ok(()) => log.say(Event::Stopped, "all requests answered"),
-        Err(error) if error.is::<Refused>() => log.say(Event::Refused, &format!("{error:#}")),
-        Err(error) => log.say(Event::Failed, &format!("{error:#}")),
+        Ok(()) => log.say(AppEventKind::Stopped, "all requests answered"),
+        Err(error) if error.is::<StartRefused>() => log.say(AppEventKind::Refused, &format!("{error:#}")),
+        Err(error) => log.say(AppEventKind::Failed, &format!("{error:#}")),
     }
     log.finish()?;
     outcome.map(|()| ExitCode::SUCCESS)
@@ -47,11 +47,11 @@ fn start(log: &AppLog, args: &Args) -> anyhow::Result<()> {
     let who = log.who();
     let (reader, writer) = (store::open(&args.installed.database)?, store::open(&args.installed.database)?);
     if let Some(complaint) = guard::look(&reader, who.version)?.complaint(who) {
-        return Err(Refused(complaint).into());
+        return Err(StartRefused(complaint).into());
     }
     store::audit(&writer, who, What::Start, &args.listen.to_string())?;
     log.say(
-        Event::Start,
+        AppEventKind::Start,
         &format!("listens on {}, database {}", args.listen, args.installed.database.display()),
     );
     let rounds = Rounds(store::setting(&reader, "rounds")?);
@@ -71,14 +71,16 @@ async fn serve(
     let begun = Instant::now();
     let (warming, said) = (Arc::clone(&library), log.clone());
     tokio::task::spawn_blocking(move || match warming.warm_up(warm_rounds) {
-        Ok(notes) => said.say(Event::Ready, &format!("{notes} notes in {} ms", begun.elapsed().as_millis())),
+        Ok(notes) => {
+            said.say(AppEventKind::Ready, &format!("{notes} notes in {} ms", begun.elapsed().as_millis()))
+        }
         // It stays not ready, which every probe sees.
-        Err(error) => said.say(Event::Failed, &format!("warm-up: {error:#}")),
+        Err(error) => said.say(AppEventKind::Failed, &format!("warm-up: {error:#}")),
     });
     let (told, said) = (stop.clone(), log.clone());
     let stopping = tokio::spawn(async move {
         stop::told(&told).await;
-        said.say(Event::Stopping, "no new connections");
+        said.say(AppEventKind::Stopping, "no new connections");
     });
     inbound::serve(listener, stop, move |_, request| Arc::clone(&library).answer(request))
         .await

@@ -1,6 +1,6 @@
 //! Health checks: `GET /health` on a fresh connection, every 200 ms, except in maint.
 
-use super::health::Checked;
+use super::health::CheckResult;
 use super::pool::ServerIndex;
 use super::proxy::Balancer;
 use crate::outbound::{self, CallError};
@@ -29,30 +29,30 @@ pub async fn run(balancer: Arc<Balancer>, place: ServerIndex) {
         // In maint the clock goes on and nothing is asked.
         let Some((addr, round)) = balancer.pool().check_begins(place) else { continue };
         balancer.pool().connected(place);
-        let outcome = timeout(LIMIT, check(addr)).await.unwrap_or(Checked::TimedOut);
+        let outcome = timeout(LIMIT, check(addr)).await.unwrap_or(CheckResult::TimedOut);
         let mut pool = balancer.pool();
         pool.disconnected(place);
         pool.checked(place, round, outcome);
     }
 }
 
-async fn check(addr: SocketAddr) -> Checked {
+async fn check(addr: SocketAddr) -> CheckResult {
     let request = Request::get("/health").header(HOST, addr.to_string()).header(CONNECTION, "close");
-    let Ok(request) = request.body(Full::new(Bytes::new())) else { return Checked::Invalid };
+    let Ok(request) = request.body(Full::new(Bytes::new())) else { return CheckResult::Invalid };
     let mut sender = match outbound::connect(addr).await {
         Ok(sender) => sender,
-        Err(CallError::Connect(_)) => return Checked::Refused,
-        Err(CallError::Broken(_)) => return Checked::Invalid,
+        Err(CallError::Connect(_)) => return CheckResult::Refused,
+        Err(CallError::Broken(_)) => return CheckResult::Invalid,
     };
     match outbound::call(&mut sender, request).await {
         Ok(answer) => {
             let status = answer.status();
             if status.is_success() || status.is_redirection() {
-                Checked::Passed { status: status.as_u16() }
+                CheckResult::Passed { status: status.as_u16() }
             } else {
-                Checked::Status { status: status.as_u16() }
+                CheckResult::Status { status: status.as_u16() }
             }
         }
-        Err(CallError::Connect(_) | CallError::Broken(_)) => Checked::Invalid,
+        Err(CallError::Connect(_) | CallError::Broken(_)) => CheckResult::Invalid,
     }
 }

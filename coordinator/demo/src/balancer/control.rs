@@ -1,7 +1,7 @@
 //! The unix socket: one command a connection, answered as HAProxy 2.6 does. An empty answer means done.
 
 use super::health::{Admin, Op};
-use super::log::Line;
+use super::log::LogLine;
 use super::pool::{Pool, ServerIndex};
 use super::proxy::Balancer;
 use super::tables;
@@ -73,7 +73,7 @@ async fn exchange(balancer: &Balancer, stream: UnixStream) -> std::io::Result<()
     BufReader::new(input.take(COMMAND_MAX)).read_line(&mut line).await?;
     for command in line.split(';').map(str::trim).filter(|command| !command.is_empty()) {
         let answer = obey(balancer, command);
-        balancer.log().write(&Line::Command {
+        balancer.log().write(&LogLine::Command {
             at: unix_ms(),
             command,
             answer: if command.starts_with("show") { "" } else { answer.trim_end() },

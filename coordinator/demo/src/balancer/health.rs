@@ -54,7 +54,7 @@ impl Op {
 
 /// How a health check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Checked {
+pub enum CheckResult {
     /// 2xx or 3xx.
     Passed {
         /// The HTTP status.
@@ -73,51 +73,51 @@ pub enum Checked {
     Invalid,
 }
 
-impl Checked {
+impl CheckResult {
     /// HAProxy's word for it, and its number in `show servers state`.
     pub fn haproxy(self) -> (&'static str, u8) {
         match self {
-            Checked::Passed { .. } => ("L7OK", 15),
-            Checked::Status { .. } => ("L7STS", 17),
-            Checked::Refused => ("L4CON", 8),
-            Checked::TimedOut => ("L7TOUT", 12),
-            Checked::Invalid => ("L7RSP", 13),
+            CheckResult::Passed { .. } => ("L7OK", 15),
+            CheckResult::Status { .. } => ("L7STS", 17),
+            CheckResult::Refused => ("L4CON", 8),
+            CheckResult::TimedOut => ("L7TOUT", 12),
+            CheckResult::Invalid => ("L7RSP", 13),
         }
     }
 
     /// The HTTP status, if there was one.
     pub fn status(self) -> Option<u16> {
         match self {
-            Checked::Passed { status } | Checked::Status { status } => Some(status),
-            Checked::Refused | Checked::TimedOut | Checked::Invalid => None,
+            CheckResult::Passed { status } | CheckResult::Status { status } => Some(status),
+            CheckResult::Refused | CheckResult::TimedOut | CheckResult::Invalid => None,
         }
     }
 
     fn passed(self) -> bool {
-        matches!(self, Checked::Passed { .. })
+        matches!(self, CheckResult::Passed { .. })
     }
 }
 
 /// A server's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Health {
+pub struct ServerHealth {
     admin: Admin,
     op: Op,
     /// 0 to [`FULL`]; at least [`RISE`] while up.
     points: u8,
-    last: Option<Checked>,
+    last: Option<CheckResult>,
     /// Raised when maint is left: a check begun before says nothing about after.
     round: u64,
 }
 
-impl Default for Health {
+impl Default for ServerHealth {
     /// As after HAProxy's start: up at once, one failed check from down.
     fn default() -> Self {
         Self { admin: Admin::Ready, op: Op::Up, points: RISE, last: None, round: 0 }
     }
 }
 
-impl Health {
+impl ServerHealth {
     /// What the operator wants.
     pub fn admin(&self) -> Admin {
         self.admin
@@ -134,7 +134,7 @@ impl Health {
     }
 
     /// The last check's outcome.
-    pub fn last(&self) -> Option<Checked> {
+    pub fn last(&self) -> Option<CheckResult> {
         self.last
     }
 
@@ -180,7 +180,7 @@ impl Health {
     }
 
     /// Takes a check's outcome in, unless maint was entered or left since it began.
-    pub fn checked(&mut self, begun_in: u64, outcome: Checked) {
+    pub fn checked(&mut self, begun_in: u64, outcome: CheckResult) {
         if self.check_begins() != Some(begun_in) {
             return;
         }

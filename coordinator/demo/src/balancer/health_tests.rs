@@ -3,16 +3,16 @@
 use super::*;
 use proptest::prelude::*;
 
-const PASS: Checked = Checked::Passed { status: 200 };
-const FAIL: Checked = Checked::Refused;
+const PASS: CheckResult = CheckResult::Passed { status: 200 };
+const FAIL: CheckResult = CheckResult::Refused;
 
-fn check(health: &mut Health, outcome: Checked) {
+fn check(health: &mut ServerHealth, outcome: CheckResult) {
     if let Some(round) = health.check_begins() {
         health.checked(round, outcome);
     }
 }
 
-fn read(health: &Health) -> (u8, u8, u8, String) {
+fn read(health: &ServerHealth) -> (u8, u8, u8, String) {
     (health.op().number(), health.admin().bits(), health.points(), health.status())
 }
 
@@ -20,8 +20,8 @@ fn is(op: u8, admin: u8, points: u8, status: &str) -> (u8, u8, u8, String) {
     (op, admin, points, status.to_owned())
 }
 
-fn up() -> Health {
-    let mut health = Health::default();
+fn up() -> ServerHealth {
+    let mut health = ServerHealth::default();
     check(&mut health, PASS);
     assert_eq!(read(&health), is(2, 0, 3, "UP"));
     health
@@ -109,7 +109,7 @@ fn a_cookie_pierces_drain_and_not_maint() {
 enum Act {
     Set(Admin),
     Force(Op),
-    Check(Checked),
+    Check(CheckResult),
 }
 
 fn act() -> impl Strategy<Value = Act> {
@@ -127,7 +127,7 @@ fn act() -> impl Strategy<Value = Act> {
 proptest! {
     #[test]
     fn whatever_happens_points_and_op_agree(acts in prop::collection::vec(act(), 0..60)) {
-        let mut health = Health::default();
+        let mut health = ServerHealth::default();
         let mut failed_in_a_row = 0;
         for act in acts {
             match act {

@@ -6,9 +6,9 @@ use serde::Serialize;
 /// One line.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
-pub enum Line<'a> {
+pub enum LogLine<'a> {
     /// A request was answered, or its client went away.
-    Request(Request<'a>),
+    Request(LoggedRequest<'a>),
     /// A server's admin or op state changed; one line for each server at the start.
     State(State<'a>),
     /// A runtime command was answered.
@@ -24,7 +24,7 @@ pub enum Line<'a> {
 
 /// A request as the balancer saw it.
 #[derive(Debug, Serialize)]
-pub struct Request<'a> {
+pub struct LoggedRequest<'a> {
     /// Its head was read, Unix milliseconds.
     pub start: u64,
     /// Its answer was handed back.
@@ -42,13 +42,13 @@ pub struct Request<'a> {
     /// Whether it carried the persistence cookie.
     pub cookie: bool,
     /// What the balancer itself answered for, if it did.
-    pub fault: Option<Fault>,
+    pub fault: Option<BalancerFault>,
 }
 
 /// Why the balancer answered itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Fault {
+pub enum BalancerFault {
     /// No server could take it.
     NoServer,
     /// The server took no connection; nothing was sent.
@@ -63,16 +63,16 @@ pub enum Fault {
     BadRequest,
 }
 
-impl Fault {
+impl BalancerFault {
     /// The header `X-Balancer` of the answer.
     pub fn as_str(self) -> &'static str {
         match self {
-            Fault::NoServer => "no-server",
-            Fault::Connect => "connect",
-            Fault::TimedOut => "timed-out",
-            Fault::Broken => "broken",
-            Fault::Shutdown => "shutdown",
-            Fault::BadRequest => "bad-request",
+            BalancerFault::NoServer => "no-server",
+            BalancerFault::Connect => "connect",
+            BalancerFault::TimedOut => "timed-out",
+            BalancerFault::Broken => "broken",
+            BalancerFault::Shutdown => "shutdown",
+            BalancerFault::BadRequest => "bad-request",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The backend's servers: who gets the next request, and the counters `show stat` prints. Knows no sockets.
 
-use super::health::{Admin, Checked, Health, Op};
-use super::log::{Line, State};
+use super::health::{Admin, CheckResult, Op, ServerHealth};
+use super::log::{LogLine, State};
 use crate::clock::unix_ms;
 use crate::lines::LineLog;
 use lockkeeper_core::ids::MemberName;
@@ -13,13 +13,13 @@ pub struct ServerIndex(pub usize);
 
 /// A server with its counters.
 #[derive(Debug)]
-pub struct Server {
+pub struct PoolServer {
     /// Its name; also its cookie.
     pub name: MemberName,
     /// Where it listens.
     pub addr: SocketAddr,
     /// Its state.
-    pub health: Health,
+    pub health: ServerHealth,
     /// Requests there now, and the most there ever were.
     pub sessions: Gauge,
     /// Connections to it now, checks among them, and the most there ever were.
@@ -40,7 +40,7 @@ pub struct Server {
     pub limit: u64,
 }
 
-impl Server {
+impl PoolServer {
     fn has_room(&self) -> bool {
         self.limit == 0 || self.sessions.now < self.limit
     }
@@ -91,7 +91,7 @@ pub struct Pick {
 /// All servers of the one backend.
 #[derive(Debug)]
 pub struct Pool {
-    servers: Vec<Server>,
+    servers: Vec<PoolServer>,
     next: usize,
     /// Requests that found no server.
     refused: u64,
@@ -110,10 +110,10 @@ impl Pool {
         let at = unix_ms();
         let servers = servers
             .into_iter()
-            .map(|(name, addr)| Server {
+            .map(|(name, addr)| PoolServer {
                 name,
                 addr,
-                health: Health::default(),
+                health: ServerHealth::default(),
                 sessions: Gauge::default(),
                 connections: Gauge::default(),
                 total: 0,
@@ -133,7 +133,7 @@ impl Pool {
     }
 
     /// Every server, in order.
-    pub fn servers(&self) -> &[Server] {
+    pub fn servers(&self) -> &[PoolServer] {
         &self.servers
     }
 
@@ -229,23 +229,23 @@ impl Pool {
     }
 
     /// Takes a check's outcome in.
-    pub fn checked(&mut self, place: ServerIndex, begun_in: u64, outcome: Checked) {
+    pub fn checked(&mut self, place: ServerIndex, begun_in: u64, outcome: CheckResult) {
         let (word, _) = outcome.haproxy();
         self.with_log(place, &format!("check {word}"), |server| {
             let before = server.health.op();
             server.health.checked(begun_in, outcome);
-            if !matches!(outcome, Checked::Passed { .. }) {
+            if !matches!(outcome, CheckResult::Passed { .. }) {
                 server.check_fails += 1;
                 server.downs += u64::from(before != server.health.op());
             }
         });
     }
 
-    fn server(&self, place: ServerIndex) -> Option<&Server> {
+    fn server(&self, place: ServerIndex) -> Option<&PoolServer> {
         self.servers.get(place.0)
     }
 
-    fn change(&mut self, place: ServerIndex, change: impl FnOnce(&mut Server)) {
+    fn change(&mut self, place: ServerIndex, change: impl FnOnce(&mut PoolServer)) {
         if let Some(server) = self.servers.get_mut(place.0) {
             change(server);
         }
@@ -253,7 +253,7 @@ impl Pool {
 
     /// Makes a change and logs it if it moved admin or op. The caller holds the lock that picks servers, so the
     /// time is taken after the last request that saw the old state was picked.
-    fn with_log(&mut self, place: ServerIndex, cause: &str, change: impl FnOnce(&mut Server)) {
+    fn with_log(&mut self, place: ServerIndex, cause: &str, change: impl FnOnce(&mut PoolServer)) {
         let Some(server) = self.servers.get_mut(place.0) else { return };
         let before = (server.health.admin(), server.health.op());
         change(server);
@@ -266,8 +266,8 @@ impl Pool {
         }
     }
 
-    fn say(&self, server: &Server, at: u64, cause: &str) {
-        self.log.write(&Line::State(State {
+    fn say(&self, server: &PoolServer, at: u64, cause: &str) {
+        self.log.write(&LogLine::State(State {
             at,
             server: server.name.as_str(),
             admin: server.health.admin(),

@@ -1,9 +1,9 @@
 //! One request's way through the balancer. Never a second try: what was sent once may have been done.
 
-use super::log::{Fault, Line, Request as Logged};
+use super::log::{BalancerFault, LogLine, LoggedRequest as Logged};
 use super::pool::{Pick, Pool, ServerIndex};
 use crate::clock::unix_ms;
-use crate::inbound::{Reply, read_body, text};
+use crate::inbound::{HttpReply, read_body, text};
 use crate::lines::LineLog;
 use crate::outbound::{self, CallError};
 use bytes::Bytes;
@@ -96,7 +96,7 @@ impl Balancer {
     }
 
     /// Answers one request, by a server or itself.
-    pub async fn forward(self: Arc<Self>, peer: SocketAddr, request: Request<Incoming>) -> Reply {
+    pub async fn forward(self: Arc<Self>, peer: SocketAddr, request: Request<Incoming>) -> HttpReply {
         let (head, body) = request.into_parts();
         let (rest, cookie) = take_cookie(&head.headers);
         let mut entry = Entry {
@@ -117,7 +117,11 @@ impl Balancer {
         };
         let Some(pick) = timeout(WAIT_LIMIT, entry.wait_for_server(cookie.as_deref())).await.ok().flatten()
         else {
-            return entry.fail(StatusCode::SERVICE_UNAVAILABLE, Fault::NoServer, "no server is available");
+            return entry.fail(
+                StatusCode::SERVICE_UNAVAILABLE,
+                BalancerFault::NoServer,
+                "no server is available",
+            );
         };
         entry.pick = Some(pick.clone());
         let mut sent = Request::new(Full::new(body));
@@ -129,19 +133,23 @@ impl Balancer {
         }
         match self.exchange(&pick, sent).await {
             Ok(answer) => entry.succeed(answer),
-            Err(Fault::Connect) => {
+            Err(BalancerFault::Connect) => {
                 self.pool().count_connect_error(pick.place);
-                entry.fail(StatusCode::SERVICE_UNAVAILABLE, Fault::Connect, "the server took no connection")
+                entry.fail(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    BalancerFault::Connect,
+                    "the server took no connection",
+                )
             }
             Err(fault) => {
                 self.pool().count_response_error(pick.place);
                 let status = match fault {
-                    Fault::TimedOut => StatusCode::GATEWAY_TIMEOUT,
-                    Fault::NoServer
-                    | Fault::Connect
-                    | Fault::Broken
-                    | Fault::Shutdown
-                    | Fault::BadRequest => StatusCode::BAD_GATEWAY,
+                    BalancerFault::TimedOut => StatusCode::GATEWAY_TIMEOUT,
+                    BalancerFault::NoServer
+                    | BalancerFault::Connect
+                    | BalancerFault::Broken
+                    | BalancerFault::Shutdown
+                    | BalancerFault::BadRequest => StatusCode::BAD_GATEWAY,
                 };
                 entry.fail(status, fault, "the server's answer did not come")
             }
@@ -150,24 +158,30 @@ impl Balancer {
 
     /// One request on a connection of its own: a pooled one could be closed by a stopping server while the
     /// request is on its way, and that request would be lost.
-    async fn exchange(&self, pick: &Pick, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Fault> {
-        let Some(shutdown) = self.shutdowns.get(pick.place.0) else { return Err(Fault::NoServer) };
+    async fn exchange(
+        &self,
+        pick: &Pick,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Bytes>, BalancerFault> {
+        let Some(shutdown) = self.shutdowns.get(pick.place.0) else { return Err(BalancerFault::NoServer) };
         let mut shutdown = shutdown.subscribe();
         let call = async {
             let _connection = Connection::count(self, pick.place);
             let mut sender = match timeout(CONNECT_LIMIT, outbound::connect(pick.addr)).await {
                 Ok(Ok(sender)) => sender,
-                Ok(Err(CallError::Connect(_) | CallError::Broken(_))) | Err(_) => return Err(Fault::Connect),
+                Ok(Err(CallError::Connect(_) | CallError::Broken(_))) | Err(_) => {
+                    return Err(BalancerFault::Connect);
+                }
             };
             match timeout(ANSWER_LIMIT, outbound::call(&mut sender, request)).await {
                 Ok(Ok(answer)) => Ok(answer),
-                Ok(Err(CallError::Connect(_) | CallError::Broken(_))) => Err(Fault::Broken),
-                Err(_) => Err(Fault::TimedOut),
+                Ok(Err(CallError::Connect(_) | CallError::Broken(_))) => Err(BalancerFault::Broken),
+                Err(_) => Err(BalancerFault::TimedOut),
             }
         };
         tokio::select! {
             answer = call => answer,
-            _ = shutdown.changed() => Err(Fault::Shutdown),
+            _ = shutdown.changed() => Err(BalancerFault::Shutdown),
         }
     }
 }
@@ -202,7 +216,7 @@ struct Entry<'a> {
     waits: bool,
     status: u16,
     cookie: bool,
-    fault: Option<Fault>,
+    fault: Option<BalancerFault>,
 }
 
 impl Entry<'_> {
@@ -228,7 +242,7 @@ impl Entry<'_> {
         }
     }
 
-    fn succeed(mut self, answer: Response<Bytes>) -> Reply {
+    fn succeed(mut self, answer: Response<Bytes>) -> HttpReply {
         self.status = answer.status().as_u16();
         let (mut head, body) = answer.into_parts();
         strip(&mut head.headers);
@@ -241,15 +255,15 @@ impl Entry<'_> {
         Response::from_parts(head, Full::new(body))
     }
 
-    fn fail(mut self, status: StatusCode, fault: Fault, line: &str) -> Reply {
+    fn fail(mut self, status: StatusCode, fault: BalancerFault, line: &str) -> HttpReply {
         (self.status, self.fault) = (status.as_u16(), Some(fault));
         let mut reply = text(status, line);
         reply.headers_mut().insert("x-balancer", HeaderValue::from_static(fault.as_str()));
         reply
     }
 
-    fn refuse(mut self, reply: Reply) -> Reply {
-        (self.status, self.fault) = (reply.status().as_u16(), Some(Fault::BadRequest));
+    fn refuse(mut self, reply: HttpReply) -> HttpReply {
+        (self.status, self.fault) = (reply.status().as_u16(), Some(BalancerFault::BadRequest));
         reply
     }
 }
@@ -263,7 +277,7 @@ impl Drop for Entry<'_> {
         if let Some(pick) = &self.pick {
             self.balancer.pool().done(pick.place);
         }
-        self.balancer.log.write(&Line::Request(Logged {
+        self.balancer.log.write(&LogLine::Request(Logged {
             start: self.start,
             end,
             client: self.client,

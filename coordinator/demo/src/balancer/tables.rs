@@ -1,8 +1,8 @@
 //! The answers of the `show` commands, column by column as HAProxy 2.6.12 prints them. Counters the balancer
 //! does not keep are empty (in `show stat`) or what HAProxy prints for an unused one.
 
-use super::health::{Admin, FALL, Health, RISE};
-use super::pool::Server;
+use super::health::{Admin, FALL, RISE, ServerHealth};
+use super::pool::PoolServer;
 use super::proxy::Balancer;
 use crate::clock::unix_ms;
 use std::fmt::Write as _;
@@ -38,7 +38,7 @@ pub fn servers_state(balancer: &Balancer) -> String {
     let (backend, now) = (balancer.backend(), unix_ms());
     let mut table = format!("1\n{STATE_HEADER}\n");
     for (id, server) in (1..).zip(balancer.pool().servers()) {
-        let Server { name, addr, health, changed_at, .. } = server;
+        let PoolServer { name, addr, health, changed_at, .. } = server;
         let (check_status, check_result) = check_numbers(health);
         // Writing to a String cannot fail.
         let _ = writeln!(
@@ -66,7 +66,7 @@ pub fn servers_state(balancer: &Balancer) -> String {
 }
 
 /// HAProxy's numbers of the last check's outcome: (status, 0 unknown | 2 failed | 3 passed).
-fn check_numbers(health: &Health) -> (u8, u8) {
+fn check_numbers(health: &ServerHealth) -> (u8, u8) {
     match health.last() {
         None => (1, 0),
         Some(outcome) => {
@@ -81,7 +81,7 @@ pub fn servers_conn(balancer: &Balancer) -> String {
     let backend = balancer.backend();
     let mut table = format!("{CONN_HEADER}\n");
     for (id, server) in (1..).zip(balancer.pool().servers()) {
-        let Server { name, addr, connections, .. } = server;
+        let PoolServer { name, addr, connections, .. } = server;
         let _ = writeln!(
             table,
             "{backend}/{name} {BACKEND_ID}/{id} {ip} {port} - 5000 {now} {most} {most} 0 0 -1 0 0",
@@ -176,7 +176,7 @@ pub fn stat(balancer: &Balancer, shown: StatFilter) -> String {
         return table;
     }
     let usable = pool.servers().iter().filter(|server| server.health.takes_new()).count();
-    let sum = |count: fn(&Server) -> u64| pool.servers().iter().map(count).sum::<u64>().to_string();
+    let sum = |count: fn(&PoolServer) -> u64| pool.servers().iter().map(count).sum::<u64>().to_string();
     let cells = [
         ("svname", "BACKEND".to_owned()),
         ("qcur", pool.waiting.to_string()),

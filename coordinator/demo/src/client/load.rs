@@ -2,8 +2,8 @@
 //! hold the rate there are fewer requests, and not a queue in which nobody is answered in time.
 
 use super::Args;
-use super::record::{Kind, Line, Record};
-use super::user::{Ask, User};
+use super::record::{Kind, RecordLine, RequestRecord};
+use super::user::{User, UserRequest};
 use crate::clock::{mono_us, unix_ms};
 use crate::lines::LineLog;
 use crate::outbound::CallError;
@@ -45,7 +45,7 @@ pub async fn run(args: Args, log: LineLog) -> anyhow::Result<()> {
     let users = Arc::new(Users::new(&args));
     let period = Duration::from_secs(1) / args.rate;
     let (begun, begun_at) = (Instant::now(), unix_ms());
-    log.write(&Line::Start { at: begun_at, rate: args.rate });
+    log.write(&RecordLine::Start { at: begun_at, rate: args.rate });
     let mut open = JoinSet::new();
     let room = Arc::new(Semaphore::new(OPEN_MAX));
     let mut due = begun;
@@ -63,7 +63,7 @@ pub async fn run(args: Args, log: LineLog) -> anyhow::Result<()> {
         let scheduled_at = begun_at + u64::try_from((due - begun).as_millis()).unwrap_or(u64::MAX);
         let (users, log, n) = (Arc::clone(&users), log.clone(), scheduled);
         open.spawn(async move {
-            log.write(&Line::Request(Box::new(users.send(n, scheduled_at).await)));
+            log.write(&RecordLine::Request(Box::new(users.send(n, scheduled_at).await)));
             drop(permit);
         });
         scheduled += 1;
@@ -71,7 +71,7 @@ pub async fn run(args: Args, log: LineLog) -> anyhow::Result<()> {
         while open.try_join_next().is_some() {}
     }
     while open.join_next().await.is_some() {}
-    log.write(&Line::End { at: unix_ms(), scheduled });
+    log.write(&RecordLine::End { at: unix_ms(), scheduled });
     Ok(())
 }
 
@@ -101,11 +101,11 @@ impl Users {
         }
     }
 
-    async fn send(&self, n: u64, scheduled_at: u64) -> Record {
+    async fn send(&self, n: u64, scheduled_at: u64) -> RequestRecord {
         let user = self.user(n);
         let title = writes(n).then(|| format!("load {} {n}", self.run));
         let ask = self.ask(n, title.as_deref());
-        let mut record = Record {
+        let mut record = RequestRecord {
             n,
             scheduled_at,
             sent_at: unix_ms(),
@@ -143,15 +143,19 @@ impl Users {
         }
     }
 
-    fn ask(&self, n: u64, title: Option<&str>) -> Ask {
+    fn ask(&self, n: u64, title: Option<&str>) -> UserRequest {
         match title {
             Some(title) => {
                 let draft =
                     serde_json::json!({"title": title, "author": "The Load", "body": "Written under way."});
-                Ask { method: Method::POST, path: "/notes".to_owned(), body: Bytes::from(draft.to_string()) }
+                UserRequest {
+                    method: Method::POST,
+                    path: "/notes".to_owned(),
+                    body: Bytes::from(draft.to_string()),
+                }
             }
             // 7919 is prime: the notes read are spread over all of them.
-            None => Ask {
+            None => UserRequest {
                 method: Method::GET,
                 path: format!("/notes/{}", n.wrapping_mul(7_919) % self.notes + 1),
                 body: Bytes::new(),
@@ -164,7 +168,7 @@ fn writes(n: u64) -> bool {
     (n + n / TURNS.len() as u64) % WRITE_EVERY == WRITE_EVERY - 1
 }
 
-fn note(record: &mut Record, answer: &Response<Bytes>) {
+fn note(record: &mut RequestRecord, answer: &Response<Bytes>) {
     let header = |name| answer.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
     record.status = Some(answer.status().as_u16());
     (record.member, record.version) = (header("x-member"), header("x-version"));

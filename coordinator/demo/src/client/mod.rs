@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 #[cfg(test)]
 pub use record::Kind;
-pub use record::{Record, read};
+pub use record::{RequestRecord, read};
 pub use summary::{Summary, records};
 
 /// Threads for all requests.

@@ -8,7 +8,7 @@ use std::path::Path;
 /// One line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
-pub enum Line {
+pub enum RecordLine {
     /// The load begins.
     Start {
         /// When, Unix milliseconds.
@@ -17,7 +17,7 @@ pub enum Line {
         rate: u32,
     },
     /// A request has ended.
-    Request(Box<Record>),
+    Request(Box<RequestRecord>),
     /// The load has ended and every request has its line.
     End {
         /// When, Unix milliseconds.
@@ -34,7 +34,7 @@ pub enum Line {
 
 /// One request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct RequestRecord {
     /// Its place in the schedule, from 0.
     pub n: u64,
     /// When it was due, Unix milliseconds.
@@ -81,7 +81,7 @@ pub enum Kind {
     Fresh,
 }
 
-impl Record {
+impl RequestRecord {
     /// A read is fine when it was answered, a write only when it was acknowledged.
     pub fn ok(&self) -> bool {
         match self.status {
@@ -93,7 +93,7 @@ impl Record {
 }
 
 /// Reads a client's log. A last line that was cut off is an error: the client writes whole lines.
-pub fn read(path: &Path) -> anyhow::Result<Vec<Line>> {
+pub fn read(path: &Path) -> anyhow::Result<Vec<RecordLine>> {
     let failed = || format!("cannot read {}", path.display());
     let file = std::fs::File::open(path).with_context(failed)?;
     let mut lines = Vec::new();

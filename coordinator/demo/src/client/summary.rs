@@ -1,6 +1,6 @@
 //! What a client's log says as a whole. Knows requests, not what the balancer or the members did meanwhile.
 
-use super::record::{Line, Record};
+use super::record::{RecordLine, RequestRecord};
 use serde::Serialize;
 
 /// Failures at most this far apart are one span: a quarter of a second without a success in between is not
@@ -43,8 +43,8 @@ pub struct Span {
 
 impl Summary {
     /// Reads the lines of one log.
-    pub fn of(lines: &[Line]) -> Self {
-        let records: Vec<&Record> = records(lines).collect();
+    pub fn of(lines: &[RecordLine]) -> Self {
+        let records: Vec<&RequestRecord> = records(lines).collect();
         let ok = records.iter().filter(|record| record.ok()).count() as u64;
         let total = records.len() as u64;
         Self {
@@ -62,20 +62,20 @@ impl Summary {
 }
 
 /// The requests of a log.
-pub fn records(lines: &[Line]) -> impl Iterator<Item = &Record> {
+pub fn records(lines: &[RecordLine]) -> impl Iterator<Item = &RequestRecord> {
     lines.iter().filter_map(|line| match line {
-        Line::Request(record) => Some(&**record),
-        Line::Start { .. } | Line::End { .. } | Line::LinesLost { .. } => None,
+        RecordLine::Request(record) => Some(&**record),
+        RecordLine::Start { .. } | RecordLine::End { .. } | RecordLine::LinesLost { .. } => None,
     })
 }
 
-fn incomplete(lines: &[Line], total: u64) -> Option<String> {
+fn incomplete(lines: &[RecordLine], total: u64) -> Option<String> {
     let mut scheduled = None;
     for line in lines {
         match line {
-            Line::LinesLost { lost } => return Some(format!("{lost} log lines were dropped")),
-            Line::End { scheduled: count, .. } => scheduled = Some(*count),
-            Line::Start { .. } | Line::Request(_) => {}
+            RecordLine::LinesLost { lost } => return Some(format!("{lost} log lines were dropped")),
+            RecordLine::End { scheduled: count, .. } => scheduled = Some(*count),
+            RecordLine::Start { .. } | RecordLine::Request(_) => {}
         }
     }
     match scheduled {
@@ -87,8 +87,8 @@ fn incomplete(lines: &[Line], total: u64) -> Option<String> {
     }
 }
 
-fn spans(records: &[&Record]) -> Vec<Span> {
-    let mut failed: Vec<&&Record> = records.iter().filter(|record| !record.ok()).collect();
+fn spans(records: &[&RequestRecord]) -> Vec<Span> {
+    let mut failed: Vec<&&RequestRecord> = records.iter().filter(|record| !record.ok()).collect();
     failed.sort_by_key(|record| record.sent_at);
     let mut spans: Vec<Span> = Vec::new();
     for record in failed {
@@ -108,8 +108,8 @@ mod tests {
     use super::*;
     use crate::client::record::Kind;
 
-    fn request(n: u64, at: u64, status: Option<u16>) -> Line {
-        Line::Request(Box::new(Record {
+    fn request(n: u64, at: u64, status: Option<u16>) -> RecordLine {
+        RecordLine::Request(Box::new(RequestRecord {
             n,
             scheduled_at: at,
             sent_at: at + 1,
@@ -131,13 +131,13 @@ mod tests {
 
     #[test]
     fn failures_close_together_are_one_span() {
-        let mut lines: Vec<Line> =
+        let mut lines: Vec<RecordLine> =
             [(100, Some(200)), (200, None), (300, Some(503)), (400, Some(200)), (900, Some(500))]
                 .into_iter()
                 .zip(0..)
                 .map(|((at, status), n)| request(n, at, status))
                 .collect();
-        lines.push(Line::End { at: 1_000, scheduled: 5 });
+        lines.push(RecordLine::End { at: 1_000, scheduled: 5 });
         let summary = Summary::of(&lines);
         assert_eq!((summary.total, summary.ok, summary.failed), (5, 2, 3));
         let spans = [Span { from: 201, to: 303, failed: 2 }, Span { from: 901, to: 903, failed: 1 }];
@@ -150,9 +150,10 @@ mod tests {
     fn a_log_that_is_not_whole_says_why() {
         let line = request(0, 100, Some(200));
         assert!(Summary::of(std::slice::from_ref(&line)).incomplete.unwrap().contains("killed"));
-        let short = Summary::of(&[line.clone(), Line::End { at: 1, scheduled: 2 }]);
+        let short = Summary::of(&[line.clone(), RecordLine::End { at: 1, scheduled: 2 }]);
         assert_eq!(short.incomplete.unwrap(), "2 requests were scheduled, 1 have a line");
-        let lost = Summary::of(&[line, Line::LinesLost { lost: 4 }, Line::End { at: 1, scheduled: 1 }]);
+        let lost =
+            Summary::of(&[line, RecordLine::LinesLost { lost: 4 }, RecordLine::End { at: 1, scheduled: 1 }]);
         assert_eq!(lost.incomplete.unwrap(), "4 log lines were dropped");
     }
 }

@@ -20,7 +20,7 @@ pub struct User {
 
 /// What is asked for.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct UserRequest {
     /// GET or POST.
     pub method: Method,
     /// The path.
@@ -40,7 +40,7 @@ impl User {
     }
 
     /// Sends one request. The caller sets the deadline.
-    pub async fn ask(&self, ask: Ask) -> Result<Response<Bytes>, CallError> {
+    pub async fn ask(&self, ask: UserRequest) -> Result<Response<Bytes>, CallError> {
         let request = self.request(ask).map_err(|error| CallError::Broken(error.to_string()))?;
         let mut sender = match self.idle() {
             Some(sender) => sender,
@@ -54,7 +54,7 @@ impl User {
         Ok(answer)
     }
 
-    fn request(&self, ask: Ask) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+    fn request(&self, ask: UserRequest) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
         let mut request =
             Request::builder().method(ask.method).uri(ask.path).header(HOST, self.target.to_string());
         if self.kind == Kind::Fresh {

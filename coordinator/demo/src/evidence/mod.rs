@@ -34,7 +34,7 @@ pub struct Evidence {
     /// What the balancer passed on.
     pub passed: Vec<BalancerRequest>,
     /// What users sent and were answered, in the order it was sent.
-    pub requests: Vec<client::Record>,
+    pub requests: Vec<client::RequestRecord>,
     /// The live database.
     pub live: Live,
     /// Files that were taken away from an upgrader while it was at work.
@@ -91,7 +91,7 @@ impl Evidence {
         let approvers = approvers.flatten().cloned().collect();
         let log = layout.balancer_log();
         let lines = client::read(&layout.client_log())?;
-        let mut requests: Vec<client::Record> = client::records(&lines).cloned().collect();
+        let mut requests: Vec<client::RequestRecord> = client::records(&lines).cloned().collect();
         requests.sort_by_key(|request| request.sent_us);
         Ok(Self {
             backup: Backup::of(&layout.backups(), &plan)?,

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// A server's state from a moment on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct StateChange {
     /// When, Unix milliseconds.
     pub at: u64,
     /// The server.
@@ -25,7 +25,7 @@ struct State {
 }
 
 /// Reads the changes in the order they were made.
-pub fn read(path: &Path) -> anyhow::Result<Vec<Change>> {
+pub fn read(path: &Path) -> anyhow::Result<Vec<StateChange>> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let mut changes = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -35,7 +35,7 @@ pub fn read(path: &Path) -> anyhow::Result<Vec<Change>> {
             Some("state") => {
                 let State { at, server, admin_bits, op } =
                     serde_json::from_value(line).with_context(failed)?;
-                changes.push(Change { at, server, takes_new: admin_bits == 0 && op == 2 });
+                changes.push(StateChange { at, server, takes_new: admin_bits == 0 && op == 2 });
             }
             Some("lines-lost") => anyhow::bail!("{}: the log is incomplete", failed()),
             Some(_) | None => {}

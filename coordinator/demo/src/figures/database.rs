@@ -1,6 +1,6 @@
 //! What the databases of a finished demo say: upgrades, misuse, and whether every acknowledged note is there.
 
-use crate::client::Record;
+use crate::client::RequestRecord;
 use anyhow::Context as _;
 use lockkeeper_core::ids::MemberName;
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
@@ -46,12 +46,12 @@ struct AuditRow {
 
 impl Database {
     /// Reads the directory `db`; the live database is what `current` points to.
-    pub fn read(db: &Path, records: &[&Record]) -> anyhow::Result<Self> {
+    pub fn read(db: &Path, records: &[&RequestRecord]) -> anyhow::Result<Self> {
         let live = live_file(db)?;
         Self::of(&live, db, records).with_context(|| format!("in {}", live.display()))
     }
 
-    fn of(live: &Path, db: &Path, records: &[&Record]) -> anyhow::Result<Self> {
+    fn of(live: &Path, db: &Path, records: &[&RequestRecord]) -> anyhow::Result<Self> {
         let connection = open(live)?;
         let audit = audit(&connection)?;
         let ended = ended(&audit);
@@ -136,7 +136,11 @@ fn seeded_lost(connection: &Connection) -> anyhow::Result<u64> {
     Ok(u64::try_from(lost).unwrap_or(0))
 }
 
-fn acknowledged_lost(connection: &Connection, schema: i64, records: &[&Record]) -> anyhow::Result<u64> {
+fn acknowledged_lost(
+    connection: &Connection,
+    schema: i64,
+    records: &[&RequestRecord],
+) -> anyhow::Result<u64> {
     let title = match schema {
         1 => "substr(text, 1, instr(text, char(10)) - 1)",
         _ => "title",

@@ -41,7 +41,7 @@ pub struct Figures {
 /// Reads `keep`: `db/`, `app-*.log`, `balancer.log` and `client.log`.
 pub fn of(keep: &Path) -> anyhow::Result<Figures> {
     let lines = client::read(&keep.join("client.log"))?;
-    let records: Vec<&client::Record> = client::records(&lines).collect();
+    let records: Vec<&client::RequestRecord> = client::records(&lines).collect();
     let summary = Summary::of(&lines);
     let changes = balancer::read(&keep.join("balancer.log"))?;
     let windows = outage::windows(&changes, summary.from, summary.to);

@@ -1,7 +1,7 @@
 //! Outages: when no server took new requests, which failures that excuses, and how long the client met it.
 
-use super::balancer::Change;
-use crate::client::Record;
+use super::balancer::StateChange;
+use crate::client::RequestRecord;
 use lockkeeper_core::ids::MemberName;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -27,17 +27,17 @@ pub struct Window {
 }
 
 impl Window {
-    fn touches(&self, record: &Record) -> bool {
+    fn touches(&self, record: &RequestRecord) -> bool {
         record.sent_at <= self.to && record.done_at >= self.from
     }
 }
 
 /// The outages between `from` and `to`.
-pub fn windows(changes: &[Change], from: u64, to: u64) -> Vec<Window> {
+pub fn windows(changes: &[StateChange], from: u64, to: u64) -> Vec<Window> {
     let mut taking: BTreeMap<&MemberName, bool> = BTreeMap::new();
     let mut windows = Vec::new();
     let mut open = None;
-    for Change { at, server, takes_new } in changes {
+    for StateChange { at, server, takes_new } in changes {
         taking.insert(server, *takes_new);
         let any = taking.values().any(|takes| *takes);
         match (open, any) {
@@ -58,8 +58,9 @@ pub fn windows(changes: &[Change], from: u64, to: u64) -> Vec<Window> {
 }
 
 /// Counts requests, and the failures no window excuses.
-pub fn count(records: &[&Record], windows: &[Window]) -> Requests {
-    let outside = |record: &&&Record| !record.ok() && !windows.iter().any(|window| window.touches(record));
+pub fn count(records: &[&RequestRecord], windows: &[Window]) -> Requests {
+    let outside =
+        |record: &&&RequestRecord| !record.ok() && !windows.iter().any(|window| window.touches(record));
     Requests {
         total: records.len() as u64,
         ok: records.iter().filter(|record| record.ok()).count() as u64,
@@ -69,7 +70,7 @@ pub fn count(records: &[&Record], windows: &[Window]) -> Requests {
 
 /// The outages' length by the client's clock. Windows with no success between them are one outage to a user,
 /// so their stretches overlap and are joined before they are added up.
-pub fn length_ms(records: &[&Record], windows: &[Window]) -> u64 {
+pub fn length_ms(records: &[&RequestRecord], windows: &[Window]) -> u64 {
     let ended = || records.iter().filter(|record| record.ok()).map(|record| record.done_at);
     let mut total = 0;
     let mut counted_to = 0;

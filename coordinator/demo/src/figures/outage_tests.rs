@@ -1,12 +1,12 @@
 use super::*;
 use crate::client::Kind;
 
-fn change(at: u64, server: &str, takes_new: bool) -> Change {
-    Change { at, server: server.parse().unwrap(), takes_new }
+fn change(at: u64, server: &str, takes_new: bool) -> StateChange {
+    StateChange { at, server: server.parse().unwrap(), takes_new }
 }
 
-fn request(sent_at: u64, done_at: u64, status: u16) -> Record {
-    Record {
+fn request(sent_at: u64, done_at: u64, status: u16) -> RequestRecord {
+    RequestRecord {
         n: 0,
         scheduled_at: sent_at,
         sent_at,
@@ -26,7 +26,7 @@ fn request(sent_at: u64, done_at: u64, status: u16) -> Record {
     }
 }
 
-fn two_servers() -> Vec<Change> {
+fn two_servers() -> Vec<StateChange> {
     vec![
         change(0, "n1", true),
         change(0, "n2", true),
@@ -63,7 +63,7 @@ fn a_failure_is_excused_only_by_an_outage_it_touches() {
 fn the_length_is_the_client_s_and_successes_inside_do_not_shorten_it() {
     let requests =
         [request(180, 190, 200), request(205, 210, 200), request(290, 320, 200), request(330, 340, 200)];
-    let records: Vec<&Record> = requests.iter().collect();
+    let records: Vec<&RequestRecord> = requests.iter().collect();
     assert_eq!(length_ms(&records, &[Window { from: 200, to: 300 }]), 320 - 190);
     assert_eq!(length_ms(&records, &[]), 0);
 }
@@ -71,7 +71,7 @@ fn the_length_is_the_client_s_and_successes_inside_do_not_shorten_it() {
 #[test]
 fn two_windows_without_a_success_between_them_are_counted_once() {
     let requests = [request(180, 190, 200), request(330, 340, 200)];
-    let records: Vec<&Record> = requests.iter().collect();
+    let records: Vec<&RequestRecord> = requests.iter().collect();
     let windows = [Window { from: 200, to: 250 }, Window { from: 260, to: 300 }];
     assert_eq!(length_ms(&records, &windows), 340 - 190);
 }

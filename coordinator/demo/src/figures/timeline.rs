@@ -1,6 +1,6 @@
 //! What each member did when, merged from the balancer's log and the applications' own. Knows no drawing.
 
-use super::balancer::Change;
+use super::balancer::StateChange;
 use anyhow::Context as _;
 use lockkeeper_core::ids::MemberName;
 use serde::{Deserialize, Serialize};
@@ -83,9 +83,9 @@ struct Line {
 }
 
 /// The lanes of all servers of the balancer between `from` and `to`.
-pub fn lanes(keep: &Path, changes: &[Change], from: u64, to: u64) -> anyhow::Result<Vec<Lane>> {
+pub fn lanes(keep: &Path, changes: &[StateChange], from: u64, to: u64) -> anyhow::Result<Vec<Lane>> {
     let mut events: BTreeMap<&MemberName, Vec<(u64, Happened)>> = BTreeMap::new();
-    for Change { at, server, takes_new } in changes {
+    for StateChange { at, server, takes_new } in changes {
         events.entry(server).or_default().push((*at, Happened::TakesNew(*takes_new)));
     }
     let mut lanes = Vec::new();

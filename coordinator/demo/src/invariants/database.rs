@@ -119,7 +119,7 @@ pub fn schema_forward(evidence: &Evidence) -> Vec<String> {
 }
 
 /// While the door was shut nobody but the holder was in the database.
-pub fn door_shut(evidence: &Evidence) -> Vec<String> {
+pub fn locked_out(evidence: &Evidence) -> Vec<String> {
     let mut found = Vec::new();
     for (begin, end) in upgrades(&evidence.live.audit) {
         let inside = evidence.live.audit.iter().filter(|row| begin.id < row.id && row.id < end.id);
@@ -127,18 +127,18 @@ pub fn door_shut(evidence: &Evidence) -> Vec<String> {
     }
     let step =
         |action: &str| evidence.rollout.steps.iter().find(|s: &&StepView| s.action == action && !s.undo);
-    let Some(shut) = step("shut-door").and_then(|step| step.ended) else {
+    let Some(lockout) = step("shut-door").and_then(|step| step.ended) else {
         if !evidence.rollout.grant.is_empty() {
             found.push("a migration attempt began while the database was unlocked".to_owned());
         }
         return found;
     };
     // Not opened again: shut until all was over.
-    let unlocks = evidence.rollout.steps.iter().filter(|step| step.is(ActionKind::OpenDoor));
+    let unlocks = evidence.rollout.steps.iter().filter(|step| step.is(ActionKind::Unlock));
     let open = unlocks.filter_map(|step| step.began).min().unwrap_or(evidence.figures.client.to);
     for (member, events) in &evidence.apps {
         for (from, to) in running(events) {
-            if from < open && to.is_none_or(|to| to > shut) {
+            if from < open && to.is_none_or(|to| to > lockout) {
                 found.push(format!("the application of {member} ran during the database lockout"));
             }
         }

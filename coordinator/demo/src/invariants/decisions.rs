@@ -15,14 +15,16 @@ pub fn old_kept(evidence: &Evidence) -> Vec<String> {
 }
 
 /// At an end nothing is owed, and the balancer has every server as it was. A halt leaves all as it is, on purpose.
-pub fn owed_settled(evidence: &Evidence) -> Vec<String> {
+pub fn changes_reverted(evidence: &Evidence) -> Vec<String> {
     if ![RolloutState::Completed, RolloutState::Aborted, RolloutState::Restored]
         .contains(&evidence.rollout.state)
     {
         return Vec::new();
     }
-    let owed = evidence.rollout.owed.iter().filter(|owed| owed.state != ChangeState::Restored);
-    let mut found: Vec<String> = owed.map(|owed| format!("{} is {}", owed.key, owed.state)).collect();
+    let changes =
+        evidence.rollout.temporary_changes.iter().filter(|change| change.state != ChangeState::Restored);
+    let mut found: Vec<String> =
+        changes.map(|change| format!("{} is {}", change.key, change.state)).collect();
     let over = evidence.figures.client.to;
     let mut states: BTreeMap<_, (u8, u8)> = BTreeMap::new();
     for state in evidence.servers.iter().filter(|state| state.at <= over) {
@@ -51,7 +53,7 @@ pub fn only_approved(evidence: &Evidence) -> Vec<String> {
 }
 
 /// No step of a rollback was run, unless the migration has failed and the approved plan asks for one.
-pub fn no_silent_way_back(evidence: &Evidence) -> Vec<String> {
+pub fn no_silent_rollback(evidence: &Evidence) -> Vec<String> {
     let has_failed = evidence.apps.values().flatten().any(|event| event.event == "failed");
     if has_failed && evidence.plan.policy.on_failure == OnFailure::Rollback {
         return Vec::new();

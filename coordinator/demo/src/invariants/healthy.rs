@@ -1,7 +1,7 @@
 //! The evidence of a recorded demo in which everything held, thinned out by `tests/oracle/demo_record.py`.
 
 use crate::{
-    client::{Record, Summary},
+    client::{RequestRecord, Summary},
     evidence::{AppEvent, AuditRow, Backup, BalancerRequest, Evidence, Live, Replayed, ServerState},
     figures::{Database, Figures, Requests},
 };
@@ -16,7 +16,7 @@ struct Recorded {
     apps: BTreeMap<MemberName, Vec<AppEvent>>,
     servers: Vec<ServerState>,
     passed: Vec<BalancerRequest>,
-    requests: Vec<Record>,
+    requests: Vec<RequestRecord>,
     audit: Vec<AuditRow>,
     from: u64,
     to: u64,

@@ -94,7 +94,7 @@ catches!(old_kept, |e| {
         after.push('!');
     }
 });
-catches!(owed_settled, |e| e.rollout.owed[0].state = ChangeState::Owed);
+catches!(owed_settled, |e| e.rollout.temporary_changes[0].state = ChangeState::ToRevert);
 catches!(only_approved, |e| e.approvers = BTreeSet::from([e.rollout.by.clone()]));
 catches!(no_silent_way_back, |e| {
     let undo = e.rollout.steps.iter_mut().find(|step| step.undo).unwrap();
@@ -113,7 +113,7 @@ catches!(same_log_same_state, |e| {
 catches!(success_is_proven, |e| e.rollout.steps[3].text.clear());
 
 #[test]
-fn a_server_left_out_of_the_balancer_is_owed_whatever_the_group_says() {
+fn a_server_left_out_of_the_balancer_is_to_be_put_back_whatever_the_group_says() {
     let found = violated(|e| {
         let mut state = e.servers.last().unwrap().clone();
         (state.admin_bits, state.op) = (1, 0);
@@ -126,7 +126,7 @@ fn a_server_left_out_of_the_balancer_is_owed_whatever_the_group_says() {
 fn a_halt_leaves_all_as_it_is_and_that_violates_nothing() {
     let found = violated(|e| {
         e.rollout.state = RolloutState::Halted;
-        e.rollout.owed[0].state = ChangeState::Owed;
+        e.rollout.temporary_changes[0].state = ChangeState::ToRevert;
         let mut state = e.servers.last().unwrap().clone();
         (state.admin_bits, state.op) = (1, 0);
         e.servers.push(state);
@@ -170,7 +170,7 @@ fn a_health_check_that_fails_and_recovers_violates_nothing() {
 }
 
 #[test]
-fn an_application_that_runs_behind_a_shut_door_is_found() {
+fn an_application_that_runs_during_a_lockout_is_found() {
     let found = violated(|e| {
         // The one that was never told to stop.
         let (_, events) = e.apps.iter_mut().next().unwrap();

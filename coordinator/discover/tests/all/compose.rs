@@ -6,7 +6,7 @@ use lockkeeper_core::{
     fault::FaultCode,
     profile::ProfileCatalog,
 };
-use lockkeeper_discover::{Given, Proposal, Site, Survey, application_unit};
+use lockkeeper_discover::{DiscoveredSite, Given, Proposal, Survey, application_unit};
 use lockkeeper_setup::{THIS_HOST, read_hosts};
 
 const LOGIN: &str = "postgres://shop:hunter2@db/shop";
@@ -61,7 +61,7 @@ fn with(name: &str, number: u8, containers: Vec<Container>) -> Survey {
 
 fn proposal(hosts: &[Survey]) -> Proposal {
     let given = Given { unit: application_unit(hosts, "").unwrap(), ..Given::default() };
-    let mut proposal = Site::new(hosts, &given).unwrap().proposal();
+    let mut proposal = DiscoveredSite::new(hosts, &given).unwrap().proposal();
     proposal.answer("parameters.upgrade.command", "migrate").unwrap();
     confirmed(proposal)
 }
@@ -118,7 +118,7 @@ fn of_several_projects_one_must_be_named() {
 fn a_first_start_waits_for_the_health_page_that_was_answered() {
     let hosts = [with(THIS_HOST, 1, project("shop"))];
     let given = Given { unit: application_unit(&hosts, "").unwrap(), ..Given::default() };
-    let mut proposal = Site::new(&hosts, &given).unwrap().proposal();
+    let mut proposal = DiscoveredSite::new(&hosts, &given).unwrap().proposal();
     proposal.answer("parameters.ready.http", "http://{member.host}:5000/deep/check").unwrap();
     assert_eq!(value(&proposal, "parameters.upgrade.until"), r#""http://web.shop.compose:80/deep/check""#);
 }

@@ -1,7 +1,7 @@
 //! A short way to write what was observed on a host: a kind, a name and a text for each thing.
 
 use lockkeeper_discover::{
-    Arrival, DatabaseAnswers, HeldSocket, PackageKind, Packages, Proxy, ProxyKind, Session, SocketRole,
+    Arrival, ClientSession, DatabaseAnswers, HeldSocket, PackageKind, Packages, Proxy, ProxyKind, SocketRole,
     Survey, Unit,
 };
 
@@ -106,7 +106,7 @@ fn add(host: &mut Survey, kind: &str, name: &str, text: &str) {
             let session = |line: &String| {
                 let [client, user, database] =
                     Vec::from_iter(line.split('\t').map(str::to_owned)).try_into().ok()?;
-                Some(Session { client, user, database })
+                Some(ClientSession { client, user, database })
             };
             host.sessions.extend(name.parse().map(|port| (port, lines.iter().filter_map(session).collect())));
         }

@@ -18,7 +18,7 @@ use lockkeeper_core::{
     fault::FaultCode,
     profile::ProfileCatalog,
 };
-use lockkeeper_discover::{Basis, Given, Product, Proposal, Site};
+use lockkeeper_discover::{Basis, DiscoveredSite, Given, Product, Proposal};
 use lockkeeper_setup::read_hosts;
 
 const PROGRAM: &str = "/opt/shop/current/bin/shop";
@@ -82,8 +82,9 @@ fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
             ]],
         ),
     ];
-    assert!(Site::new(&hosts, &given("shoq", &[])).is_err());
-    let proposal = confirmed(Site::new(&hosts, &given("shop", &["keycloak-releases"])).unwrap().proposal());
+    assert!(DiscoveredSite::new(&hosts, &given("shoq", &[])).is_err());
+    let proposal =
+        confirmed(DiscoveredSite::new(&hosts, &given("shop", &["keycloak-releases"])).unwrap().proposal());
     assert!(!format!("{proposal:?}").contains("hunter2"));
     proposal
 }
@@ -103,7 +104,7 @@ fn free_space_is_asked_for_where_a_large_copy_cannot_be_measured() {
     for (bytes, asked) in [(9_000_000_u64, false), (5_000_000_000, true)] {
         let answers = format!("server MariaDB\nsize {bytes}");
         let hosts = [host("web", 1, &[["units", "", unit], ["database", "client", &answers]])];
-        let remote = Site::new(&hosts, &given("shop", &[])).unwrap().proposal();
+        let remote = DiscoveredSite::new(&hosts, &given("shop", &[])).unwrap().proposal();
         assert_eq!(is_asked(&remote), asked);
         assert!(remote.cluster_file().contains("backup_method = \"auto\""));
     }
@@ -152,7 +153,7 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
             spec.balancers.values().flat_map(|balancer| balancer.servers.values()).collect::<Vec<_>>(),
             ["a", "b"]
         );
-        assert!(spec.databases.values().all(|database| !database.way_back.is_dump()));
+        assert!(spec.databases.values().all(|database| !database.backup_method.is_dump()));
         let (mut hosts, _) = read_hosts("", &proposal.hosts_file(), Some(&spec)).unwrap();
         hosts.complete(&spec, ProfileCatalog::built_in().get(&spec.profile).unwrap());
         let found: Vec<_> = hosts
@@ -161,7 +162,7 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
             .map(|host| (host.ssh.as_str(), host.units.len(), host.withheld.len()))
             .collect();
         assert_eq!(found, [("web1.example", 1, 0), ("Web2", 1, 0), ("db", 0, 0), ("lb", 0, 1)]);
-        assert_eq!(hosts.hosts.iter().map(|host| host.holders.len()).collect::<Vec<_>>(), [0, 0, 0, 1]);
+        assert_eq!(hosts.hosts.iter().map(|host| host.hold_targets.len()).collect::<Vec<_>>(), [0, 0, 0, 1]);
     }
 }
 
@@ -172,7 +173,7 @@ fn small(units: &str, more: &[[&str; 3]], answers: &str) -> Proposal {
         host("web", 1, &[&[["units", "", units.as_str()]], more].concat()),
         host("db", 2, &[["database", "server", answers]]),
     ];
-    Site::new(&hosts, &given("shop", &[])).unwrap().proposal()
+    DiscoveredSite::new(&hosts, &given("shop", &[])).unwrap().proposal()
 }
 
 fn value<'a>(proposal: &'a Proposal, key: &str) -> &'a str {
@@ -226,7 +227,7 @@ fn requests_are_held_only_where_setup_can_prepare_the_balancer() {
     ] {
         let member = [["units", "", unit], ["sockets", "", "listen *:5000 - shop.service shop"]];
         let hosts = [host("web", 1, &member), host("lb", 2, &[[kind, "", &text]])];
-        let proposal = Site::new(&hosts, &given("shop", &[])).unwrap().proposal();
+        let proposal = DiscoveredSite::new(&hosts, &given("shop", &[])).unwrap().proposal();
         let has = |key: &str| proposal.values().any(|value| value.key == key && !value.missing);
         assert_eq!((has("balancers.front.kind"), has("balancers.front.hold")), (true, holds), "{text}");
     }

@@ -1,7 +1,7 @@
 //! What the kernel, the database server and the balancers show, and how certain each value is.
 
 use super::{given, host};
-use lockkeeper_discover::{Basis, Given, Proposal, Site, Survey};
+use lockkeeper_discover::{Basis, DiscoveredSite, Given, Proposal, Survey};
 
 pub fn service(name: &str, command: &str, more: &str) -> String {
     format!("Id={name}.service\nLoadState=loaded\nActiveState=active\n{more}\nExecStart={command}")
@@ -9,7 +9,7 @@ pub fn service(name: &str, command: &str, more: &str) -> String {
 }
 
 pub fn found(hosts: &[Survey], given: &Given) -> Proposal {
-    Site::new(hosts, given).unwrap().proposal()
+    DiscoveredSite::new(hosts, given).unwrap().proposal()
 }
 
 pub fn told<'a>(proposal: &'a Proposal, key: &str) -> (Basis, &'a str) {
@@ -98,7 +98,7 @@ fn a_choice_between_databases_is_a_guess_until_a_flag_makes_it() {
     assert_eq!(told(&found(&hosts, &named), "parameters.upgrade.files").1, r#"["/etc/b"]"#);
     let elsewhere =
         Given { database: Some("postgres://other:5433/two".parse().unwrap()), ..given("shop", &[]) };
-    assert!(Site::new(&hosts, &elsewhere).unwrap().target.unwrap().login.is_none());
+    assert!(DiscoveredSite::new(&hosts, &elsewhere).unwrap().target.unwrap().login.is_none());
     for bad in ["db/two", "postgres://a:b@db/two", "postgres://db", "oracle://db/two", "mysql://db/"] {
         assert!(bad.parse::<lockkeeper_discover::NamedDatabase>().is_err(), "{bad}");
     }
@@ -390,7 +390,10 @@ fn an_application_server_is_not_the_product() {
         ["sockets", "", "connect 10.0.0.1:41 10.0.0.3:3306 shop-server.service shop_server"],
     ];
     let hosts = [host("web", 1, &[&apache[..], &packages].concat())];
-    assert_eq!(Site::new(&hosts, &given("apache2", &[])).unwrap().better_unit(), Some("shop-server.service"));
+    assert_eq!(
+        DiscoveredSite::new(&hosts, &given("apache2", &[])).unwrap().better_unit(),
+        Some("shop-server.service")
+    );
     let proposal = found(&hosts, &given("shop-server", &[]));
     assert_eq!(told(&proposal, UNITS).1, r#"["shop-server.service", "apache2.service"]"#);
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Changes to server lines that leave every other byte as it is.
 
-use super::{Server, parse, syntax::line_end};
+use super::{UpstreamServer, parse, syntax::line_end};
 use std::ops::Range;
 
 /// The first line of Lockkeeper's file.
@@ -16,7 +16,8 @@ pub fn include(upstream: &str) -> String {
 pub fn set_down(text: &str, address: &str, down: bool) -> String {
     let mut edited = text.to_owned();
     for directive in parse(text).iter().rev() {
-        if !Server::of("", directive).is_some_and(|server| server.is(address) && server.down != down) {
+        if !UpstreamServer::of("", directive).is_some_and(|server| server.is(address) && server.down != down)
+        {
             continue;
         }
         if down && let Some((_, last)) = directive.words.last() {

@@ -20,12 +20,12 @@ pub struct Upstream {
     /// The file that holds the block.
     pub file: String,
     /// Its servers, also those of included files.
-    pub servers: Vec<Server>,
+    pub servers: Vec<UpstreamServer>,
 }
 
 /// A `server` line of an upstream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Server {
+pub struct UpstreamServer {
     /// As it is written.
     pub address: String,
     /// Whether it has the parameter `down`.
@@ -38,7 +38,7 @@ pub struct Server {
     pub span: Range<usize>,
 }
 
-impl Server {
+impl UpstreamServer {
     fn of(file: &str, directive: &Directive) -> Option<Self> {
         let has = |parameter: &str| directive.words.iter().skip(2).any(|(word, _)| word == parameter);
         (directive.word(0) == "server").then(|| Self {
@@ -66,8 +66,8 @@ pub fn with_port(address: &str) -> String {
 }
 
 /// The servers of a file that an upstream includes.
-pub fn servers(text: &str) -> Vec<Server> {
-    parse(text).iter().filter_map(|directive| Server::of("", directive)).collect()
+pub fn servers(text: &str) -> Vec<UpstreamServer> {
+    parse(text).iter().filter_map(|directive| UpstreamServer::of("", directive)).collect()
 }
 
 /// Every upstream in the output of `nginx -T`.
@@ -138,7 +138,7 @@ impl Configuration {
             servers: self
                 .content(file, directive)
                 .iter()
-                .filter_map(|(file, d)| Server::of(&file.path, d))
+                .filter_map(|(file, d)| UpstreamServer::of(&file.path, d))
                 .collect(),
         };
         blocks.map(upstream).collect()

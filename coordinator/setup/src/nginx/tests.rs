@@ -40,7 +40,7 @@ fn down_comes_and_goes_without_another_change() {
 fn servers_are_cut_out_and_pasted_back() {
     let round_trip = |text: &str| {
         let spans: Vec<_> =
-            parse(text)[0].block.iter().filter_map(|d| Some(Server::of("", d)?.span)).collect();
+            parse(text)[0].block.iter().filter_map(|d| Some(UpstreamServer::of("", d)?.span)).collect();
         let (rest, lines) = edit::cut(text, &spans, "include x;");
         assert!(!rest.contains("server"), "{rest}");
         edit::paste(&rest, parse(&rest)[0].block[0].span.clone(), &lines)

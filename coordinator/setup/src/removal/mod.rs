@@ -7,7 +7,7 @@ mod obstacles;
 mod record;
 
 pub use obstacles::{AgentSeen, obstacles};
-pub use record::Entry;
+pub use record::RecordEntry;
 
 use super::{Hosts, agent_file::MARK};
 use lockkeeper_core::ids::MemberName;
@@ -21,9 +21,9 @@ use std::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traces {
     /// Its record.
-    pub record: BTreeSet<Entry>,
+    pub record: BTreeSet<RecordEntry>,
     /// What is there now, whoever put it there. Logins, access rules and the lines of holds are known only from the record.
-    pub present: BTreeSet<Entry>,
+    pub present: BTreeSet<RecordEntry>,
     /// The text of `agent.toml`.
     pub settings: Option<String>,
     /// Whether the agent runs, or starts at a boot.
@@ -41,7 +41,7 @@ pub struct Traces {
 /// What Lockkeeper has on one database server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerSeen {
-    /// See [`lockkeeper_core::leftovers::Server::name`].
+    /// See [`lockkeeper_core::leftovers::FencingServer::name`].
     pub name: String,
     /// The host that reached it.
     pub asked_on: Option<MemberName>,
@@ -59,7 +59,7 @@ pub struct ServerSeen {
 
 /// Everything that was seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Site {
+pub struct RemovalSite {
     /// Of each host.
     pub hosts: BTreeMap<MemberName, Traces>,
     /// Of each database server; empty unless [`Self::needs_database`].
@@ -84,7 +84,7 @@ pub enum Why {
 
 /// Something that stays.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Left {
+pub struct KeptItem {
     /// The reason.
     pub kind: Why,
     /// Its host; empty if it is on none of the cluster's.
@@ -95,11 +95,11 @@ pub struct Left {
 
 /// One thing to do on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Undo {
+pub enum RemovalAction {
     /// Add to the record what a later run could no longer find out.
-    Note(Vec<Entry>),
+    Note(Vec<RecordEntry>),
     /// Remove this.
-    Remove(Entry),
+    Remove(RecordEntry),
     /// Stop the agent, now and for later boots.
     StopAgent,
     /// Run these statements on the server of this name.
@@ -112,25 +112,27 @@ pub enum Undo {
     Record,
 }
 
-impl fmt::Display for Undo {
+impl fmt::Display for RemovalAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Undo::Note(_) => f.write_str("record the progress of the removal"),
-            Undo::Remove(Entry::Upstream(name)) => {
+            RemovalAction::Note(_) => f.write_str("record the progress of the removal"),
+            RemovalAction::Remove(RecordEntry::Upstream(name)) => {
                 write!(f, "undo the changes to nginx for the upstream {name}")
             }
-            Undo::Remove(entry) => write!(f, "remove {}", entry.describe()),
-            Undo::StopAgent => f.write_str("stop and disable the agent"),
-            Undo::CleanServer(name, statements) => write!(f, "run on {name}: {}", statements.join(" ")),
-            Undo::Releases(path) => write!(f, "remove what upgrades left in {path}"),
-            Undo::Data => f.write_str("remove the agent's identity, keys, history and audit log"),
-            Undo::Record => f.write_str("remove /etc/lockkeeper/setup-changes"),
+            RemovalAction::Remove(entry) => write!(f, "remove {}", entry.describe()),
+            RemovalAction::StopAgent => f.write_str("stop and disable the agent"),
+            RemovalAction::CleanServer(name, statements) => {
+                write!(f, "run on {name}: {}", statements.join(" "))
+            }
+            RemovalAction::Releases(path) => write!(f, "remove what upgrades left in {path}"),
+            RemovalAction::Data => f.write_str("remove the agent's identity, keys, history and audit log"),
+            RemovalAction::Record => f.write_str("remove /etc/lockkeeper/setup-changes"),
         }
     }
 }
 
 /// What is done at once: each host's part in its order. The next round begins when all hosts are through.
-pub type Round = Vec<(MemberName, Undo)>;
+pub type Round = Vec<(MemberName, RemovalAction)>;
 
 impl Traces {
     fn settings_are_setups(&self) -> bool {
@@ -142,126 +144,133 @@ impl Traces {
             || self.agent_enabled
             || self.data
             || self.settings_are_setups()
-            || self.present.iter().any(|entry| matches!(entry, Entry::Guard(_)))
+            || self.present.iter().any(|entry| matches!(entry, RecordEntry::Guard(_)))
     }
 
     /// Whether setup created this. Releases up to 0.3.0 kept no record, but marked their `agent.toml`.
-    fn is_setups(&self, entry: &Entry, hosts: &Hosts) -> bool {
-        let unrecorded = self.has_any() && !self.record.contains(&Entry::Complete);
+    fn is_setups(&self, entry: &RecordEntry, hosts: &Hosts) -> bool {
+        let unrecorded = self.has_any() && !self.record.contains(&RecordEntry::Complete);
         let by_old_setup = unrecorded && self.settings_are_setups();
-        let has_package = self.present.iter().any(|entry| matches!(entry, Entry::Package(_)));
+        let has_package = self.present.iter().any(|entry| matches!(entry, RecordEntry::Package(_)));
         match entry {
             // Whoever deleted the mark wants to keep the file.
-            Entry::Settings => self.settings_are_setups(),
+            RecordEntry::Settings => self.settings_are_setups(),
             _ if self.record.contains(entry) => true,
-            Entry::Upstream(_) => unrecorded,
-            Entry::Secret(name) => by_old_setup && hosts.secrets.contains_key(name),
-            Entry::Unit | Entry::Program | Entry::Group => by_old_setup && !has_package,
+            RecordEntry::Upstream(_) => unrecorded,
+            RecordEntry::Secret(name) => by_old_setup && hosts.secrets.contains_key(name),
+            RecordEntry::Unit | RecordEntry::Program | RecordEntry::Group => by_old_setup && !has_package,
             // Without an agent a guard could only refuse starts.
-            Entry::Guard(_) => true,
+            RecordEntry::Guard(_) => true,
             _ => false,
         }
     }
 
-    fn removable<'t>(&'t self, hosts: &'t Hosts) -> impl Iterator<Item = &'t Entry> {
+    fn removable<'t>(&'t self, hosts: &'t Hosts) -> impl Iterator<Item = &'t RecordEntry> {
         self.present.iter().filter(move |entry| self.is_setups(entry, hosts))
     }
 }
 
-impl Site {
-    fn recorded(&self, entry: &Entry) -> bool {
+impl RemovalSite {
+    fn recorded(&self, entry: &RecordEntry) -> bool {
         self.hosts.values().any(|traces| traces.record.contains(entry))
     }
 
     /// Whether the database servers have to be asked: agents may have been there, and their login has not been removed.
     pub fn needs_database(&self) -> bool {
-        self.hosts.values().any(|traces| traces.data) && !self.recorded(&Entry::DatabaseDone)
+        self.hosts.values().any(|traces| traces.data) && !self.recorded(&RecordEntry::DatabaseDone)
     }
 
     /// What has been or will be recorded of the database servers.
-    fn database_notes(&self, keep_database: bool) -> BTreeSet<Entry> {
+    fn database_notes(&self, keep_database: bool) -> BTreeSet<RecordEntry> {
         let records = self.hosts.values().flat_map(|traces| &traces.record);
-        let earlier = records.filter(|entry| matches!(entry, Entry::Kept(_) | Entry::LoginStays)).cloned();
+        let earlier =
+            records.filter(|entry| matches!(entry, RecordEntry::Kept(_) | RecordEntry::LoginStays)).cloned();
         let kept = self.servers.iter().flat_map(|server| {
-            server.kept.iter().map(|what| Entry::Kept(format!("{}: {what}", server.name)))
+            server.kept.iter().map(|what| RecordEntry::Kept(format!("{}: {what}", server.name)))
         });
         let stays = keep_database || self.servers.iter().any(|server| server.shared);
-        earlier.chain(kept).chain(stays.then_some(Entry::LoginStays)).collect()
+        earlier.chain(kept).chain(stays.then_some(RecordEntry::LoginStays)).collect()
     }
 
     /// Everything that is still to do.
     pub fn rounds(&self, hosts: &Hosts, keep_database: bool) -> Vec<Round> {
-        let each = |undos: &dyn Fn(&Traces) -> Vec<Undo>| -> Round {
+        let each = |undos: &dyn Fn(&Traces) -> Vec<RemovalAction>| -> Round {
             let all = hosts.hosts.iter().filter_map(|host| Some((&host.name, self.hosts.get(&host.name)?)));
             let all = all.filter(|(_, traces)| traces.has_any());
             all.flat_map(|(name, traces)| undos(traces).into_iter().map(|undo| (name.clone(), undo)))
                 .collect()
         };
-        let remove = |traces: &Traces, which: fn(&Entry) -> bool| -> Vec<Undo> {
-            traces.removable(hosts).filter(|entry| which(entry)).cloned().map(Undo::Remove).collect()
+        let remove = |traces: &Traces, which: fn(&RecordEntry) -> bool| -> Vec<RemovalAction> {
+            traces.removable(hosts).filter(|entry| which(entry)).cloned().map(RemovalAction::Remove).collect()
         };
         // The mark comes last, so that a record which has it has all.
-        let note = |traces: &Traces, mut entries: Vec<Entry>, mark: Entry| {
+        let note = |traces: &Traces, mut entries: Vec<RecordEntry>, mark: RecordEntry| {
             let is_new = !traces.record.contains(&mark);
             entries.push(mark);
-            Vec::from_iter(is_new.then_some(Undo::Note(entries)))
+            Vec::from_iter(is_new.then_some(RemovalAction::Note(entries)))
         };
         let notes = self.database_notes(keep_database);
         let clean = self.servers.iter().filter(|server| !server.statements.is_empty()).filter_map(|server| {
             Some((
                 server.asked_on.clone()?,
-                Undo::CleanServer(server.name.clone(), server.statements.clone()),
+                RemovalAction::CleanServer(server.name.clone(), server.statements.clone()),
             ))
         });
         let rounds = [
-            each(&|traces| note(traces, traces.removable(hosts).cloned().collect(), Entry::RemovalBegun)),
-            // Before any agent stops: a guard without a quorum may refuse a restart of the application.
-            each(&|traces| remove(traces, |entry| matches!(entry, Entry::Guard(_)))),
             each(&|traces| {
-                let stop = traces.agent_enabled.then_some(Undo::StopAgent);
-                let holds = traces.record.iter().filter(|entry| matches!(entry, Entry::Hold(_)));
-                let upstreams = remove(traces, |entry| matches!(entry, Entry::Upstream(_)));
-                stop.into_iter().chain(holds.cloned().map(Undo::Remove)).chain(upstreams).collect()
+                note(traces, traces.removable(hosts).cloned().collect(), RecordEntry::RemovalBegun)
+            }),
+            // Before any agent stops: a guard without a quorum may refuse a restart of the application.
+            each(&|traces| remove(traces, |entry| matches!(entry, RecordEntry::Guard(_)))),
+            each(&|traces| {
+                let stop = traces.agent_enabled.then_some(RemovalAction::StopAgent);
+                let holds = traces.record.iter().filter(|entry| matches!(entry, RecordEntry::Hold(_)));
+                let upstreams = remove(traces, |entry| matches!(entry, RecordEntry::Upstream(_)));
+                stop.into_iter().chain(holds.cloned().map(RemovalAction::Remove)).chain(upstreams).collect()
             }),
             clean.collect(),
-            each(&|traces| note(traces, notes.iter().cloned().collect(), Entry::DatabaseDone)),
+            each(&|traces| note(traces, notes.iter().cloned().collect(), RecordEntry::DatabaseDone)),
             each(&|traces| {
                 let access = traces
                     .record
                     .iter()
-                    .filter(|entry| entry.is_access() && !notes.contains(&Entry::LoginStays));
+                    .filter(|entry| entry.is_access() && !notes.contains(&RecordEntry::LoginStays));
                 // The login first: it may turn out that it has to stay, and then it needs its rules.
-                access.rev().cloned().map(Undo::Remove).collect()
+                access.rev().cloned().map(RemovalAction::Remove).collect()
             }),
             each(&|traces| {
-                let releases = traces.releases.iter().cloned().map(Undo::Releases);
-                let own = releases.chain(traces.data.then_some(Undo::Data));
-                own.chain(remove(traces, Entry::is_installation)).chain([Undo::Record]).collect()
+                let releases = traces.releases.iter().cloned().map(RemovalAction::Releases);
+                let own = releases.chain(traces.data.then_some(RemovalAction::Data));
+                own.chain(remove(traces, RecordEntry::is_installation))
+                    .chain([RemovalAction::Record])
+                    .collect()
             }),
         ];
         rounds.into_iter().filter(|round| !round.is_empty()).collect()
     }
 
     /// What stays on the hosts and the database servers.
-    pub fn left(&self, hosts: &Hosts, keep_database: bool) -> BTreeSet<Left> {
+    pub fn left(&self, hosts: &Hosts, keep_database: bool) -> BTreeSet<KeptItem> {
         let notes = self.database_notes(keep_database);
-        let in_database = |host: &str, entry: &Entry| Left {
+        let in_database = |host: &str, entry: &RecordEntry| KeptItem {
             kind: Why::Database,
             host: host.to_owned(),
             what: entry.describe(),
         };
-        let mut all: BTreeSet<Left> = notes
+        let mut all: BTreeSet<KeptItem> = notes
             .iter()
-            .filter(|entry| matches!(entry, Entry::Kept(_)))
+            .filter(|entry| matches!(entry, RecordEntry::Kept(_)))
             .map(|entry| in_database("", entry))
             .collect();
         for (name, traces) in &self.hosts {
-            let here = |kind, what| Left { kind, host: name.to_string(), what };
+            let here = |kind, what| KeptItem { kind, host: name.to_string(), what };
             all.extend(traces.kept.iter().map(|(kind, path)| here(*kind, path.clone())));
             let foreign = traces.present.iter().filter(|entry| !traces.is_setups(entry, hosts));
             all.extend(foreign.map(|entry| here(Why::NotFromSetup, entry.describe())));
-            let access =
-                traces.record.iter().filter(|entry| entry.is_access() && notes.contains(&Entry::LoginStays));
+            let access = traces
+                .record
+                .iter()
+                .filter(|entry| entry.is_access() && notes.contains(&RecordEntry::LoginStays));
             all.extend(access.map(|entry| in_database(name.as_str(), entry)));
         }
         all

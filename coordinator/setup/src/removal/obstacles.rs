@@ -1,9 +1,9 @@
 //! What forbids a removal now.
 
-use super::Site;
+use super::RemovalSite;
 use crate::{
     Hosts,
-    agent_file::{Verdict, judge},
+    agent_file::{Verdict, assess},
 };
 use lockkeeper_core::{
     preflight::Finding,
@@ -31,11 +31,11 @@ pub struct AgentSeen {
 }
 
 /// Each with its remedy.
-pub fn obstacles(hosts: &Hosts, spec: Option<&ClusterSpec>, site: &Site) -> BTreeSet<String> {
+pub fn obstacles(hosts: &Hosts, spec: Option<&ClusterSpec>, site: &RemovalSite) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (host, traces) in hosts.hosts.iter().filter_map(|host| Some((host, site.hosts.get(&host.name)?))) {
         let (name, agent) = (&host.name, &traces.agent);
-        if let Verdict::Foreign(found) = judge(traces.settings.as_deref(), hosts, host) {
+        if let Verdict::Foreign(found) = assess(traces.settings.as_deref(), hosts, host) {
             all.insert(format!("{name}: {found}: correct hosts.toml"));
         }
         if let Some(other) = agent.cluster.as_ref().filter(|cluster| *cluster != hosts.cluster.as_str()) {

@@ -1,11 +1,11 @@
 //! The lines of `/etc/lockkeeper/setup-changes`: what setup changed on a host, and how far a removal has come.
 
-use crate::{Family, Holder};
+use crate::{Family, HoldTarget};
 use serde::{Deserialize, Serialize};
 
 /// One line of the record, or the same thing as a host has it now.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Entry {
+pub enum RecordEntry {
     /// The record began before anything was set up, so what it lacks is not setup's.
     Complete,
     /// A file in `/etc/lockkeeper/secrets`.
@@ -25,7 +25,7 @@ pub enum Entry {
     /// An upstream of nginx that includes Lockkeeper's file.
     Upstream(String),
     /// The lines that hold requests.
-    Hold(Holder),
+    Hold(HoldTarget),
     /// A line in `pg_hba.conf` of the server with this port.
     Rule(u16, String),
     /// The last line of that file had no end before setup added to it.
@@ -44,7 +44,7 @@ pub enum Entry {
     Kept(String),
 }
 
-impl Entry {
+impl RecordEntry {
     /// None for a comment, and for what this release does not know.
     pub fn parse(line: &str) -> Option<Self> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
@@ -95,7 +95,7 @@ impl Entry {
             Self::Group => "group".to_owned(),
             Self::Guard(unit) => format!("guard {unit}"),
             Self::Upstream(name) => format!("upstream {name}"),
-            Self::Hold(holder) => format!("hold {}", serde_json::json!(holder)),
+            Self::Hold(target) => format!("hold {}", serde_json::json!(target)),
             Self::Rule(port, rule) => format!("rule {port} {rule}"),
             Self::LineEnd(port) => format!("line-end {port}"),
             Self::Login(dialect, port) => format!("login {} {port}", dialect.as_str()),
@@ -118,7 +118,7 @@ impl Entry {
             Self::Group => "the system group lockkeeper".to_owned(),
             Self::Guard(unit) => format!("the boot guard of {unit}"),
             Self::Upstream(name) => format!("Lockkeeper's file in the nginx upstream {name}"),
-            Self::Hold(holder) => format!("the lines that hold requests in {holder}"),
+            Self::Hold(target) => format!("the lines that hold requests in {target}"),
             Self::Rule(_, rule) => format!("the line `{rule}` of pg_hba.conf"),
             Self::Login(..) | Self::ServiceLogin(..) => "the database login lockkeeper".to_owned(),
             Self::Kept(text) => text.clone(),

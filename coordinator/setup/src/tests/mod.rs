@@ -3,8 +3,8 @@
 mod removal;
 
 use crate::{
-    Act, Application, DatabaseSeen, Deed, Group, Host, HostSeen, Person, Seen, Wanted, next, notes,
-    read_hosts, unfit,
+    ApplicationUnit, DatabaseSeen, Deed, GroupFacts, Host, HostAction, HostSeen, Person, SetupFacts, Wanted,
+    next, notes, read_hosts, unfit,
 };
 use lockkeeper_core::{
     cluster::read_cluster, fault::FaultCode, identity::Role, ids::ActorName, profile::ProfileCatalog,
@@ -21,16 +21,16 @@ fn wanted() -> Wanted {
 }
 
 /// Hosts with the application and nothing of ours.
-fn bare(wanted: &Wanted) -> Seen {
+fn bare(wanted: &Wanted) -> SetupFacts {
     let host = |host: &Host| {
-        let units = host.units.iter().map(|unit| (unit.clone(), Application::Unguarded)).collect();
+        let units = host.units.iter().map(|unit| (unit.clone(), ApplicationUnit::Unguarded)).collect();
         (host.name.clone(), HostSeen { units, ..HostSeen::default() })
     };
-    Seen { hosts: wanted.hosts.hosts.iter().map(host).collect(), group: Group::default() }
+    SetupFacts { hosts: wanted.hosts.hosts.iter().map(host).collect(), group: GroupFacts::default() }
 }
 
 /// Every round from here to the end.
-fn rounds(wanted: &Wanted, seen: &mut Seen) -> Vec<Vec<Act>> {
+fn rounds(wanted: &Wanted, seen: &mut SetupFacts) -> Vec<Vec<HostAction>> {
     let mut all = Vec::new();
     loop {
         let acts = next(wanted, seen);
@@ -48,7 +48,7 @@ fn bare_hosts_become_a_cluster() {
     let wanted = wanted();
     let mut seen = bare(&wanted);
     let all = rounds(&wanted, &mut seen);
-    let line = |act: &Act| format!("{:4} {}", act.on, act.deed);
+    let line = |act: &HostAction| format!("{:4} {}", act.on, act.deed);
     let text: Vec<String> =
         all.iter().map(|round| round.iter().map(line).collect::<Vec<_>>().join("\n")).collect();
     insta::assert_snapshot!(text.join("\n--\n"));
@@ -71,7 +71,7 @@ fn a_run_that_broke_off_anywhere_goes_on_to_the_same_end() {
             // Another host's share of the same round may be done and this one's not.
             for rest in [0, round.len() - one] {
                 let mut seen = seen.clone();
-                let own: Vec<Act> = round[round.len() - rest..].to_vec();
+                let own: Vec<HostAction> = round[round.len() - rest..].to_vec();
                 let split = one > 0 && rest > 0 && round[one - 1].on == own[0].on;
                 if !split {
                     seen.after(&wanted, &own);
@@ -101,13 +101,13 @@ fn a_new_host_joins_and_a_lost_one_joins_again() {
         ssh: "n4".into(),
         units: vec![],
         upstreams: vec![],
-        holders: vec![],
+        hold_targets: vec![],
         withheld: vec![],
     };
     wanted.hosts.hosts.push(n4);
     // The founder was installed anew.
     seen.hosts.insert("n1".parse().unwrap(), bare(&wanted).hosts[&"n1".parse().unwrap()].clone());
-    let all: Vec<Act> = rounds(&wanted, &mut seen).concat();
+    let all: Vec<HostAction> = rounds(&wanted, &mut seen).concat();
     let who = |deed: &Deed| {
         all.iter().filter(|act| act.deed == *deed).map(|act| act.on.as_str()).collect::<Vec<_>>()
     };
@@ -148,7 +148,7 @@ fn what_only_a_person_can_decide_is_told_before_anything_is_done() {
     let wanted = wanted();
     let mut done = bare(&wanted);
     rounds(&wanted, &mut done);
-    let told = |change: &dyn Fn(&mut Seen)| {
+    let told = |change: &dyn Fn(&mut SetupFacts)| {
         let mut seen = done.clone();
         change(&mut seen);
         unfit(&wanted, &seen).iter().map(|unfit| format!("{}: {}", unfit.on, unfit.found)).collect::<Vec<_>>()
@@ -167,7 +167,7 @@ fn what_only_a_person_can_decide_is_told_before_anything_is_done() {
     );
     assert_eq!(
         told(&|seen| seen.hosts.get_mut(&n3).unwrap().units =
-            [("kinto.service".into(), Application::Missing)].into()),
+            [("kinto.service".into(), ApplicationUnit::Missing)].into()),
         ["n3: there is no unit kinto.service"]
     );
     assert_eq!(
@@ -188,7 +188,7 @@ fn an_old_guard_that_the_installed_build_cannot_replace_is_told() {
     let mut done = bare(&wanted);
     rounds(&wanted, &mut done);
     done.hosts.get_mut(&wanted.hosts.hosts[0].name).unwrap().units =
-        [("kinto.service".into(), Application::OldGuard)].into();
+        [("kinto.service".into(), ApplicationUnit::OldGuard)].into();
     assert_eq!(next(&wanted, &done), []);
     assert!(matches!(notes(&wanted, &done).as_slice(), [note] if note.contains("LK7453")));
 }
@@ -255,7 +255,7 @@ rules = ["host a", "host b"]
 fn only_what_the_database_server_lacks_is_created() {
     let (hosts, _) = read_hosts("hosts.toml", &(FILE.to_owned() + DATABASE), None).unwrap();
     let (database, wanted) = (hosts.database.clone().unwrap(), Wanted { hosts, ..wanted() });
-    let with = |mut seen: Seen, there| {
+    let with = |mut seen: SetupFacts, there| {
         seen.hosts.get_mut(&database.host).unwrap().database = Some(there);
         seen
     };

@@ -2,7 +2,7 @@
 
 use crate::{
     Hosts, agent_file, read_hosts,
-    removal::{AgentSeen, Entry, ServerSeen, Site, Traces, Undo, Why, obstacles},
+    removal::{AgentSeen, RecordEntry, RemovalAction, RemovalSite, ServerSeen, Traces, Why, obstacles},
 };
 use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
@@ -25,13 +25,13 @@ fn name(text: &str) -> MemberName {
     text.parse().unwrap()
 }
 
-fn entries(lines: &[&str]) -> BTreeSet<Entry> {
-    let entry = |line: &&str| Entry::parse(line).filter(|entry| entry.line() == *line).unwrap();
+fn entries(lines: &[&str]) -> BTreeSet<RecordEntry> {
+    let entry = |line: &&str| RecordEntry::parse(line).filter(|entry| entry.line() == *line).unwrap();
     lines.iter().map(entry).collect()
 }
 
 /// After setup and an upgrade. Each host has `present`, and `record`.
-fn site(present: &[&str], record: &[&str]) -> Site {
+fn site(present: &[&str], record: &[&str]) -> RemovalSite {
     let hosts = hosts();
     let traces = hosts.hosts.iter().map(|host| {
         let traces = Traces {
@@ -53,45 +53,46 @@ fn site(present: &[&str], record: &[&str]) -> Site {
         kept: vec!["the database lk_copy_1".into()],
         ..ServerSeen::default()
     };
-    Site { hosts: traces.collect(), servers: vec![server] }
+    RemovalSite { hosts: traces.collect(), servers: vec![server] }
 }
 
-fn recorded() -> Site {
+fn recorded() -> RemovalSite {
     let mut site = site(&INSTALLED, &[&INSTALLED[..], &["complete"]].concat());
     site.hosts.get_mut(&name("db1")).unwrap().record.extend(entries(&ACCESS));
     site
 }
 
 /// Does one thing, and fails if it comes too early or too late.
-fn apply(site: &mut Site, (on, undo): &(MemberName, Undo)) {
+fn apply(site: &mut RemovalSite, (on, undo): &(MemberName, RemovalAction)) {
     let anywhere = |is: &dyn Fn(&Traces) -> bool| site.hosts.values().any(is);
-    let guarded = anywhere(&|traces| traces.present.iter().any(|entry| matches!(entry, Entry::Guard(_))));
+    let guarded =
+        anywhere(&|traces| traces.present.iter().any(|entry| matches!(entry, RecordEntry::Guard(_))));
     let running = anywhere(&|traces| traces.agent_enabled);
     let needs_login = site.needs_database();
     let traces = site.hosts.get_mut(on).unwrap();
     match undo {
-        Undo::Note(entries) => traces.record.extend(entries.iter().cloned()),
-        Undo::StopAgent => {
+        RemovalAction::Note(entries) => traces.record.extend(entries.iter().cloned()),
+        RemovalAction::StopAgent => {
             assert!(!guarded, "a guard is left without a quorum");
             traces.agent_enabled = false;
         }
-        Undo::CleanServer(..) => {
+        RemovalAction::CleanServer(..) => {
             assert!(!running, "an agent could create the fencing table again");
             site.servers[0].statements.clear();
         }
-        Undo::Remove(entry @ (Entry::Login(..) | Entry::Rule(..))) => {
+        RemovalAction::Remove(entry @ (RecordEntry::Login(..) | RecordEntry::Rule(..))) => {
             assert!(!needs_login && traces.record.remove(entry));
         }
-        Undo::Remove(entry @ Entry::Hold(_)) => {
-            assert!(traces.present.contains(&Entry::Program) && traces.record.remove(entry));
+        RemovalAction::Remove(entry @ RecordEntry::Hold(_)) => {
+            assert!(traces.present.contains(&RecordEntry::Program) && traces.record.remove(entry));
         }
-        Undo::Remove(entry) => {
+        RemovalAction::Remove(entry) => {
             assert!(traces.present.remove(entry));
-            traces.settings.take_if(|_| *entry == Entry::Settings);
+            traces.settings.take_if(|_| *entry == RecordEntry::Settings);
         }
-        Undo::Releases(_) => traces.releases.clear(),
-        Undo::Data => traces.data = false,
-        Undo::Record => traces.record.clear(),
+        RemovalAction::Releases(_) => traces.releases.clear(),
+        RemovalAction::Data => traces.data = false,
+        RemovalAction::Record => traces.record.clear(),
     }
     if !site.needs_database() {
         assert!(site.servers.iter().all(|server| server.statements.is_empty()), "the server is forgotten");
@@ -100,7 +101,7 @@ fn apply(site: &mut Site, (on, undo): &(MemberName, Undo)) {
 }
 
 /// Breaks off after every single thing, and plans again. `last_host_first` is the order in which hosts get through.
-fn remove(site: &mut Site, keep_database: bool, last_host_first: bool) -> Vec<Undo> {
+fn remove(site: &mut RemovalSite, keep_database: bool, last_host_first: bool) -> Vec<RemovalAction> {
     let mut done = Vec::new();
     while let Some(round) = site.rounds(&hosts(), keep_database).first() {
         let host = &round[if last_host_first { round.len() - 1 } else { 0 }].0;
@@ -112,9 +113,9 @@ fn remove(site: &mut Site, keep_database: bool, last_host_first: bool) -> Vec<Un
     done
 }
 
-fn removed(done: &[Undo]) -> BTreeSet<Entry> {
+fn removed(done: &[RemovalAction]) -> BTreeSet<RecordEntry> {
     done.iter()
-        .filter_map(|undo| if let Undo::Remove(entry) = undo { Some(entry.clone()) } else { None })
+        .filter_map(|undo| if let RemovalAction::Remove(entry) = undo { Some(entry.clone()) } else { None })
         .collect()
 }
 
@@ -248,6 +249,7 @@ fn the_lines_of_a_hold_go_before_the_upstream_and_the_program() {
     let mut site = site(&INSTALLED, &[&INSTALLED[..], &holds, &["complete"]].concat());
     let done = remove(&mut site, false, false);
     assert!(removed(&done).is_superset(&entries(&holds)));
-    let place = |line| done.iter().position(|undo| *undo == Undo::Remove(Entry::parse(line).unwrap()));
+    let place =
+        |line| done.iter().position(|undo| *undo == RemovalAction::Remove(RecordEntry::parse(line).unwrap()));
     assert!(place(holds[1]) < place("upstream app"));
 }

@@ -75,7 +75,7 @@ async fn a_command_that_an_older_agent_does_not_know_never_enters_the_log() {
     let consensus =
         Arc::new(Counting { commits: Mutex::default(), leadership: watch::channel(Leadership::default()).0 });
     let (state, seen) = watch::channel(Arc::new(State::default()));
-    let instance = Instance::new(None, "test");
+    let instance = AgentInstance::new(None, "test");
     let group = LocalGroup::new(me, instance, consensus.clone(), seen, Arc::new(Nowhere), Arc::new(Noon));
     let new = Authority {
         root: Digest::of(b"root"),
@@ -126,7 +126,7 @@ async fn the_floor_is_raised_before_a_rollout_becomes_active() {
         let leadership = watch::channel(Leadership::default()).0;
         let consensus = Arc::new(Counting { commits: Mutex::default(), leadership });
         let (_state, seen) = watch::channel(Arc::new(state));
-        let instance = Instance::new(None, "test");
+        let instance = AgentInstance::new(None, "test");
         let group = LocalGroup::new(me, instance, consensus.clone(), seen, Arc::new(Nowhere), Arc::new(Noon));
         let proposal = Proposal {
             id: RequestId("1".into()),

@@ -4,7 +4,7 @@ use super::*;
 use crate::peers::{alarm::LASTING, sight::Beat};
 use futures::FutureExt as _;
 use lockkeeper_core::ids::Incarnation;
-use lockkeeper_proto::port::Instance;
+use lockkeeper_proto::port::AgentInstance;
 use std::pin::pin;
 
 fn name(text: &str) -> MemberName {
@@ -12,7 +12,7 @@ fn name(text: &str) -> MemberName {
 }
 
 fn speaker(instance: &str, from: &str) -> Speaker {
-    Speaker { incarnation: Incarnation(1), instance: Instance::told(instance), from: from.parse().ok() }
+    Speaker { incarnation: Incarnation(1), instance: AgentInstance::told(instance), from: from.parse().ok() }
 }
 
 fn original() -> Speaker {

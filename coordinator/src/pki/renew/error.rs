@@ -78,6 +78,9 @@ impl RenewError {
 }
 
 fn revoked(status: &Status) -> bool {
-    use lockkeeper_proto::transport::{Refusal, TransportError};
-    matches!(TransportError::behind(status), Some(TransportError::Refused { why: Refusal::Revoked }))
+    use lockkeeper_proto::transport::{CertificateRefusal, TransportError};
+    matches!(
+        TransportError::behind(status),
+        Some(TransportError::Refused { why: CertificateRefusal::Revoked })
+    )
 }

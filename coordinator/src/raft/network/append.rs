@@ -7,7 +7,7 @@ use super::super::types::Types;
 use super::{Connection, read, unreachable};
 use futures::{Stream, StreamExt};
 use lockkeeper_proto::pb;
-use lockkeeper_proto::wire::raft::{AppendFrame, AppendRequest, Entry, Payload};
+use lockkeeper_proto::wire::raft::{AppendFrame, AppendRequest, Payload, WireEntry};
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
@@ -40,7 +40,7 @@ impl Waiting {
     }
 
     fn sent(&self, request: &AppendRequest) {
-        let bytes = |entry: &Entry| match &entry.payload {
+        let bytes = |entry: &WireEntry| match &entry.payload {
             Payload::Command(command) => command.len(),
             Payload::Blank | Payload::Membership(_) => 0,
         };

@@ -1,7 +1,7 @@
 //! This process's calls into openraft, and its errors in our words.
 
 use super::super::error::RaftError;
-use super::super::types::{Command, Node as OrNode, Types};
+use super::super::types::{EncodedCommand, RaftNode as OrNode, Types};
 use super::{Change, Node, Outbound, fatal};
 use async_trait::async_trait;
 use lockkeeper_core::ids::{LogIndex, NodeId};
@@ -27,7 +27,7 @@ impl<Rt: AsyncRuntime> Outbound for Node<Rt> {
     }
 
     async fn propose(&self, command: Vec<u8>) -> Result<(LogIndex, Vec<u8>), RaftError> {
-        let written = self.raft.client_write(Command(command)).await.map_err(write_error)?;
+        let written = self.raft.client_write(EncodedCommand(command)).await.map_err(write_error)?;
         Ok((LogIndex(written.log_id.index), written.data.0))
     }
 

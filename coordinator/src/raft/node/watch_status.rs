@@ -3,7 +3,7 @@
 use super::super::convert;
 use super::super::fatal::Fatal;
 use super::super::peers::Peers;
-use super::super::status::{Progress, RaftStatus, Standing};
+use super::super::status::{GroupStanding, PeerProgress, RaftStatus};
 use super::super::types::Types;
 use super::{OrRaft, fatal};
 use lockkeeper_core::ids::{LogIndex, NodeId};
@@ -65,7 +65,7 @@ pub(in super::super) fn watch_status<Rt: AsyncRuntime>(
             };
             if ended {
                 sender.send_modify(|shown| {
-                    shown.standing = Standing::Stopped;
+                    shown.standing = GroupStanding::Stopped;
                     shown.peers.clear();
                     shown.quorum_acked = None;
                 });
@@ -79,7 +79,7 @@ pub(in super::super) fn watch_status<Rt: AsyncRuntime>(
 fn status<Rt: AsyncRuntime>(metrics: &RaftMetrics<Types<Rt>>, membership: Arc<Membership>) -> RaftStatus {
     let index = |id: &Option<super::super::types::OrLogId>| id.map(|id| LogIndex(id.index));
     let leads = metrics.state == ServerState::Leader;
-    let mut peers = std::collections::BTreeMap::<NodeId, Progress>::new();
+    let mut peers = std::collections::BTreeMap::<NodeId, PeerProgress>::new();
     for (node, matched) in metrics.replication.iter().flatten() {
         peers.entry(NodeId(*node)).or_default().matched = index(matched);
     }
@@ -89,11 +89,11 @@ fn status<Rt: AsyncRuntime>(metrics: &RaftMetrics<Types<Rt>>, membership: Arc<Me
     peers.remove(&NodeId(metrics.id));
     RaftStatus {
         standing: match metrics.state {
-            ServerState::Learner => Standing::Learner,
-            ServerState::Follower => Standing::Follower,
-            ServerState::Candidate => Standing::Candidate,
-            ServerState::Leader => Standing::Leader,
-            ServerState::Shutdown => Standing::Stopped,
+            ServerState::Learner => GroupStanding::Learner,
+            ServerState::Follower => GroupStanding::Follower,
+            ServerState::Candidate => GroupStanding::Candidate,
+            ServerState::Leader => GroupStanding::Leader,
+            ServerState::Shutdown => GroupStanding::Stopped,
         },
         leader: metrics.current_leader.map(NodeId),
         term: Term(metrics.current_term),

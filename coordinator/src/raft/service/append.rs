@@ -1,7 +1,7 @@
 //! The receiving end of the stream of entries.
 
-use super::super::refusal::Refusal;
-use super::super::status::{RaftStatus, Standing};
+use super::super::refusal::RaftRefusal;
+use super::super::status::{GroupStanding, RaftStatus};
 use super::{RaftService, next_frame, stopped, unreadable};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -20,7 +20,7 @@ pub(super) async fn serve(
     mut frames: Streaming<pb::RaftAppendFrame>,
 ) -> Result<BoxStream<'static, Result<pb::RaftAppendResponse, Status>>, Status> {
     let Some(AppendFrame::Open(header)) = next_frame(&mut frames).await? else {
-        return Err(Refusal::Stream("an append stream begins with its header").to_status());
+        return Err(RaftRefusal::Stream("an append stream begins with its header").to_status());
     };
     service.admit(&header, connection)?;
     let ended = Ended::default();
@@ -57,7 +57,7 @@ async fn next_request(
     let frame = tokio::select! {
         // The end first: a leader that always has more to send must not keep a stopped node busy, not even by chance.
         biased;
-        _stopped = status.wait_for(|status| status.standing == Standing::Stopped) => return Ok(None),
+        _stopped = status.wait_for(|status| status.standing == GroupStanding::Stopped) => return Ok(None),
         frame = frames.message() => frame?,
     };
     let Some(frame) = frame else {
@@ -65,6 +65,6 @@ async fn next_request(
     };
     match AppendFrame::try_from(frame).map_err(unreadable)? {
         AppendFrame::Append(request) => Ok(Some(request)),
-        AppendFrame::Open(_) => Err(Refusal::Stream("a stream has one header").to_status()),
+        AppendFrame::Open(_) => Err(RaftRefusal::Stream("a stream has one header").to_status()),
     }
 }

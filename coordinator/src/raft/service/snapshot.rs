@@ -2,7 +2,7 @@
 
 use super::super::limits::SNAPSHOT_BYTES_MAX;
 use super::super::node::InstallError;
-use super::super::refusal::Refusal;
+use super::super::refusal::RaftRefusal;
 use super::{RaftService, next_frame, stopped};
 use bytes::Bytes;
 use lockkeeper_proto::pb;
@@ -15,17 +15,19 @@ pub(super) async fn receive(
     mut frames: Streaming<pb::RaftSnapshotFrame>,
 ) -> Result<pb::RaftSnapshotResponse, Status> {
     let Some(SnapshotFrame::Open(header)) = next_frame(&mut frames).await? else {
-        return Err(Refusal::Stream("a snapshot begins with its header").to_status());
+        return Err(RaftRefusal::Stream("a snapshot begins with its header").to_status());
     };
     service.admit(&header, connection)?;
     let Some(SnapshotFrame::Head(head)) = next_frame(&mut frames).await? else {
-        return Err(Refusal::Stream("a snapshot is announced before it is sent").to_status());
+        return Err(RaftRefusal::Stream("a snapshot is announced before it is sent").to_status());
     };
     let state = receive_state(&head, &mut frames).await?;
     tracing::info!(from = %header.from.name, bytes = state.len(), "taking over a snapshot");
     let installed = service.handle.inbound().install(head, state).await;
     let vote = installed.map_err(|error| match error {
-        InstallError::Membership(_) => Refusal::Stream("the snapshot's membership is impossible").to_status(),
+        InstallError::Membership(_) => {
+            RaftRefusal::Stream("the snapshot's membership is impossible").to_status()
+        }
         InstallError::Fatal(fatal) => stopped(fatal),
     })?;
     Ok(pb::RaftSnapshotResponse { vote: Some(vote.into()) })
@@ -36,7 +38,7 @@ async fn receive_state(
     head: &SnapshotHead,
     frames: &mut Streaming<pb::RaftSnapshotFrame>,
 ) -> Result<Bytes, Status> {
-    let refused = |why| Refusal::Stream(why).to_status();
+    let refused = |why| RaftRefusal::Stream(why).to_status();
     if head.size > SNAPSHOT_BYTES_MAX {
         return Err(refused("the snapshot is too large"));
     }

@@ -182,7 +182,8 @@ pub(super) fn load(database: &Database) -> Result<Loaded, StoreError> {
     let first = log.first().map_err(StoreError::engine(doing))?.map(|(key, _)| key.value());
     let last = match log.last().map_err(StoreError::engine(doing))? {
         Some((key, value)) => {
-            let entry = wire::Entry::from_record(value.value()).map_err(StoreError::record("last entry"))?;
+            let entry =
+                wire::WireEntry::from_record(value.value()).map_err(StoreError::record("last entry"))?;
             if entry.id.index.0 != key.value() {
                 return Err(StoreError::damaged(format!("entry {} is stored at {}", entry.id, key.value())));
             }

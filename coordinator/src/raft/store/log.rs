@@ -35,7 +35,7 @@ impl Store {
                 self.inner.disk.with(|database| disk::entries(database, start, disk_end, bytes_max))?;
             for (index, record) in (start..).zip(records) {
                 bytes += record.len();
-                let entry = wire::Entry::from_record(&record).map_err(invalid)?;
+                let entry = wire::WireEntry::from_record(&record).map_err(invalid)?;
                 if entry.id.index.0 != index {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,

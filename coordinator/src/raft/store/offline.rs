@@ -8,7 +8,7 @@ use super::{Store, StoreError};
 use crate::raft::limits::{COPY_ATTEMPTS, SNAPSHOT_PIECE_BYTES};
 use bytes::Bytes;
 use lockkeeper_core::ids::LogIndex;
-use lockkeeper_proto::wire::raft::{Entry, LogId, Membership, Payload, Seat, SnapshotMeta, Term, Vote};
+use lockkeeper_proto::wire::raft::{LogId, Membership, Payload, Seat, SnapshotMeta, Term, Vote, WireEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -26,7 +26,7 @@ pub struct Offline {
     /// The newest membership it holds, committed or not.
     pub membership: Membership,
     pub(super) snapshot: Option<(SnapshotMeta, Bytes)>,
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<WireEntry>,
 }
 
 /// How far a log is replayed.
@@ -100,7 +100,7 @@ impl Offline {
             .map_err(StoreError::engine("read the log"))?;
         let entries = records
             .iter()
-            .map(|record| Entry::from_record(record).map_err(StoreError::record("entry")))
+            .map(|record| WireEntry::from_record(record).map_err(StoreError::record("entry")))
             .collect::<Result<Vec<_>, _>>()?;
         let newest = entries.iter().rev().find_map(|entry| match &entry.payload {
             Payload::Membership(membership) => Some(membership.clone()),

@@ -5,7 +5,9 @@ mod test_disk;
 
 use super::super::machine::{Machine, MachineError, SnapshotJob};
 use super::super::marker::{Marker, StoreMarker};
-use super::super::types::{Command, OrEntry, OrLeaderId, OrLogId, OrPayload, OrVote, Production, Types};
+use super::super::types::{
+    EncodedCommand, OrEntry, OrLeaderId, OrLogId, OrPayload, OrVote, Production, Types,
+};
 use super::*;
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, LogIndex, NodeId};
 use openraft::RaftLogReader;
@@ -31,7 +33,7 @@ fn log_id(term: u64, index: u64) -> OrLogId {
 fn entry(term: u64, index: u64, bytes: usize) -> OrEntry {
     OrEntry {
         log_id: log_id(term, index),
-        payload: OrPayload::Normal(Command(vec![u8::try_from(index % 251).unwrap(); bytes])),
+        payload: OrPayload::Normal(EncodedCommand(vec![u8::try_from(index % 251).unwrap(); bytes])),
     }
 }
 

@@ -41,13 +41,13 @@ fn the_stored_bytes_of_version_1_never_change() {
     );
     golden(wire::Vote { term: wire::Term(300), node: NodeId(2), committed: true }, "01dbff4c60ac020201");
     golden(log_id(1), "01dbff4c60ac020201");
-    golden(wire::Entry { id: log_id(1), payload: wire::Payload::Blank }, "012ea863c3ac02020100");
+    golden(wire::WireEntry { id: log_id(1), payload: wire::Payload::Blank }, "012ea863c3ac02020100");
     golden(
-        wire::Entry { id: log_id(2), payload: wire::Payload::Command(bytes::Bytes::from_static(b"go")) },
+        wire::WireEntry { id: log_id(2), payload: wire::Payload::Command(bytes::Bytes::from_static(b"go")) },
         "014afcde74ac0202020102676f",
     );
     golden(
-        wire::Entry { id: log_id(3), payload: wire::Payload::Membership(membership()) },
+        wire::WireEntry { id: log_id(3), payload: wire::Payload::Membership(membership()) },
         "012cd330dfac02020302020101020102010105616c7068610d31302e302e302e313a3734343004",
     );
     golden(
@@ -67,15 +67,15 @@ fn the_stored_bytes_of_version_1_never_change() {
 
 #[test]
 fn every_flipped_bit_and_every_cut_is_noticed() {
-    let entry = wire::Entry { id: log_id(3), payload: wire::Payload::Membership(membership()) };
+    let entry = wire::WireEntry { id: log_id(3), payload: wire::Payload::Membership(membership()) };
     let record = entry.to_record().unwrap();
     for position in 0..record.len() * 8 {
         let mut damaged = record.clone();
         damaged[position / 8] ^= 1 << (position % 8);
-        assert!(wire::Entry::from_record(&damaged).is_err(), "bit {position} was flipped unnoticed");
+        assert!(wire::WireEntry::from_record(&damaged).is_err(), "bit {position} was flipped unnoticed");
     }
     for length in 0..record.len() {
-        assert!(wire::Entry::from_record(&record[..length]).is_err(), "cut to {length} unnoticed");
+        assert!(wire::WireEntry::from_record(&record[..length]).is_err(), "cut to {length} unnoticed");
     }
 }
 

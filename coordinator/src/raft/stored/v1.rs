@@ -177,8 +177,8 @@ impl TryFrom<MembershipV1> for wire::Membership {
     }
 }
 
-impl From<wire::Entry> for EntryV1 {
-    fn from(entry: wire::Entry) -> Self {
+impl From<wire::WireEntry> for EntryV1 {
+    fn from(entry: wire::WireEntry) -> Self {
         Self {
             id: entry.id.into(),
             payload: match entry.payload {
@@ -190,7 +190,7 @@ impl From<wire::Entry> for EntryV1 {
     }
 }
 
-impl Record for wire::Entry {
+impl Record for wire::WireEntry {
     type Frozen = EntryV1;
     fn thaw(frozen: EntryV1) -> Result<Self, RecordError> {
         Ok(Self {

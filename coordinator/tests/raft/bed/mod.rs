@@ -5,15 +5,15 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod failing_disk;
-mod ledger;
+mod recorder;
 mod wires;
 
 pub use failing_disk::FailingDisk;
-pub use ledger::Ledger;
+pub use recorder::Recorder;
 pub use wires::{Valves, Way};
 
 use lockkeeper_coordinator::raft::{
-    self, Blocking, Marker, Production, RaftError, RaftHandle, RaftService, RaftStatus, Setup, Standing,
+    self, Blocking, GroupStanding, Marker, Production, RaftError, RaftHandle, RaftService, RaftStatus, Setup,
     Store, StoreError, StoreMarker, Tuning,
 };
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, MemberName, NodeId};
@@ -36,7 +36,7 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Node {
     pub id: NodeId,
     pub handle: RaftHandle,
-    pub ledger: watch::Receiver<Arc<ledger::Book>>,
+    pub recorded: watch::Receiver<Arc<recorder::Book>>,
     /// Ends the server when it is dropped, and how that went.
     server: (oneshot::Sender<()>, JoinHandle<Result<(), tonic::transport::Error>>),
     runtime: Option<Runtime>,
@@ -168,7 +168,7 @@ impl Bed {
     pub async fn form(&mut self, count: u64) {
         let first = &self.nodes[&NodeId(1)].handle;
         first.initialize(self.seat(NodeId(1))).await.unwrap();
-        until(first, "node 1 leads", |status| status.standing == Standing::Leader).await;
+        until(first, "node 1 leads", |status| status.standing == GroupStanding::Leader).await;
         for id in 2..=count {
             self.admit(NodeId(1), NodeId(id)).await;
         }
@@ -217,7 +217,7 @@ impl Bed {
             };
             let listener = tokio::net::TcpListener::bind(address).await.unwrap();
             let address = listener.local_addr().unwrap();
-            let (machine, ledger) = Ledger::new();
+            let (machine, recorded) = Recorder::new();
             let setup = Setup {
                 name: name(id),
                 store,
@@ -237,12 +237,12 @@ impl Bed {
                     tokio_stream::wrappers::TcpListenerStream::new(listener),
                     async move { drop(stopped.await) },
                 );
-            (handle, ledger, address, (stop, tokio::spawn(server)))
+            (handle, recorded, address, (stop, tokio::spawn(server)))
         });
-        let (handle, ledger, address, server) = started.await.unwrap();
+        let (handle, recorded, address, server) = started.await.unwrap();
         self.addresses.insert(id, address);
         self.valves.place(id, address);
-        self.nodes.insert(id, Node { id, handle, ledger, server, runtime: Some(runtime) });
+        self.nodes.insert(id, Node { id, handle, recorded, server, runtime: Some(runtime) });
     }
 
     /// Ends a node without a word, like `kill -9`: none of its tasks runs on.
@@ -266,7 +266,7 @@ impl Bed {
             loop {
                 for node in self.nodes.values() {
                     let status = node.handle.status().borrow().clone();
-                    if status.standing == Standing::Leader && status.leader == Some(node.id) {
+                    if status.standing == GroupStanding::Leader && status.leader == Some(node.id) {
                         found = Some(node.id);
                         if node.handle.linearizable_read().await.is_ok() {
                             return;
@@ -308,8 +308,9 @@ impl Bed {
     pub async fn agree(&self, index: u64) -> Vec<Vec<u8>> {
         let mut books = BTreeSet::new();
         for node in self.nodes.values() {
-            let mut ledger = node.ledger.clone();
-            let seen = tokio::time::timeout(PATIENCE, ledger.wait_for(|book| book.applied.0 >= index)).await;
+            let mut recorded = node.recorded.clone();
+            let seen =
+                tokio::time::timeout(PATIENCE, recorded.wait_for(|book| book.applied.0 >= index)).await;
             let seen = seen.unwrap_or_else(|_| panic!("node {} never applies {index}", node.id)).unwrap();
             books.insert(seen.commands.clone());
         }

@@ -3,7 +3,7 @@
 //! Drain alone does not keep clients with the server's cookie away, so maintenance follows; it re-dispatches them. Zero is
 //! what the balancer counts, never a time that has passed.
 
-use super::{Admin, Balancer, Reading};
+use super::{Admin, Balancer, ServerReading};
 use crate::{clock, code::HostCode};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::{BootTime, Millis};
@@ -81,12 +81,12 @@ struct Arrivals {
 }
 
 impl Arrivals {
-    const fn begin(reading: &Reading, now: BootTime) -> Self {
+    const fn begin(reading: &ServerReading, now: BootTime) -> Self {
         Self { sessions: reading.sessions, total: reading.total, last: now }
     }
 
     /// Where the balancer tells no total, only a rising count shows an arrival.
-    fn note(&mut self, reading: &Reading, now: BootTime) {
+    fn note(&mut self, reading: &ServerReading, now: BootTime) {
         let came = reading.total != self.total || reading.sessions > self.sessions;
         *self = Self::begin(reading, if came { now } else { self.last });
     }
@@ -110,7 +110,7 @@ pub(super) async fn insist<B: Balancer + ?Sized>(
     server: &str,
     set: Option<Admin>,
     watch: &mut Watch,
-) -> Result<Reading, Failure> {
+) -> Result<ServerReading, Failure> {
     loop {
         watch.check()?;
         let answer = match set {
@@ -140,7 +140,7 @@ pub async fn drain(balancer: &dyn Balancer, server: &str, wait: Millis) -> Resul
         }
         // What is left after the wait is ended below, in maintenance: while it only drains, clients with a cookie come
         // back as fast as they are sent away.
-        let note = |reading: &Reading| arrivals.note(reading, clock::boot());
+        let note = |reading: &ServerReading| arrivals.note(reading, clock::boot());
         let _left = reached(balancer, server, Admin::Drain, wait, &mut drained, &mut watch, note).await?;
         reading = insist(balancer, server, Some(Admin::Maint), &mut watch).await?;
         arrivals.note(&reading, clock::boot());
@@ -215,8 +215,8 @@ async fn reached(
     wait: Millis,
     drained: &mut Drained,
     watch: &mut Watch,
-    mut seen: impl FnMut(&Reading),
-) -> Result<Option<Reading>, Failure> {
+    mut seen: impl FnMut(&ServerReading),
+) -> Result<Option<ServerReading>, Failure> {
     let begin = clock::boot();
     loop {
         watch.check()?;
@@ -264,13 +264,13 @@ mod tests {
 
     #[test]
     fn only_a_late_arrival_makes_a_drain_longer() {
-        let reading = |sessions: u64, total| Reading {
+        let reading = |sessions: u64, total| ServerReading {
             total,
             ..crate::balancer::program::reading(&format!("drain up {sessions}")).unwrap()
         };
         let second = |n: u64| BootTime(n * 1000);
         // Two sessions are open at first; `then` is read `at` a second of the drain, and the rest is asked for after `wait`.
-        let rest = |wait: u64, total, at: u64, then: Reading| {
+        let rest = |wait: u64, total, at: u64, then: ServerReading| {
             let mut arrivals = Arrivals::begin(&reading(2, total), second(0));
             arrivals.note(&then, second(at));
             arrivals.note(&then, second(wait));

@@ -1,6 +1,6 @@
 //! What the kinds share whose servers are set by the members' own agents. Each member reports at a URL that takes no commands.
 
-use super::{Admin, Reading};
+use super::{Admin, ServerReading};
 use crate::{HostCode, http};
 use lockkeeper_agent::host::{Failure, Work};
 use lockkeeper_core::rollout::health_url::MEMBER_EXCLUDED;
@@ -25,7 +25,11 @@ pub(super) async fn listen(ip: Option<IpAddr>, port: u16) -> std::io::Result<Tcp
     TcpListener::bind(&any[usize::from(cfg!(windows))..]).await
 }
 
-pub(super) async fn get(url: &str, limit: Duration, ask: http::Ask<'_>) -> Result<http::Answer, String> {
+pub(super) async fn get(
+    url: &str,
+    limit: Duration,
+    ask: http::HttpRequest<'_>,
+) -> Result<http::HttpResponse, String> {
     let url = http::parse(url).ok_or("not a URL")?;
     tokio::time::timeout(limit, http::exchange(&url, ask))
         .await
@@ -34,20 +38,22 @@ pub(super) async fn get(url: &str, limit: Duration, ask: http::Ask<'_>) -> Resul
 
 /// A member's report; none if something else answers there.
 pub(super) async fn report<R: DeserializeOwned>(url: &str, limit: Duration) -> Result<Option<R>, Failure> {
-    let answer = get(url, limit, http::Ask::default()).await;
+    let answer = get(url, limit, http::HttpRequest::default()).await;
     let answer = answer.map_err(|why| HostCode::HealthUrl.failure(format!("{url}: {why}")))?;
     Ok(serde_json::from_slice(&answer.body).ok())
 }
 
 /// A member that does not report counts as down, and says why.
-pub(super) fn or_down(readings: Vec<Result<Reading, Failure>>) -> Vec<Reading> {
-    let down =
-        |failure: Failure| Reading { status: failure.message(), ..Reading::plain(Admin::Ready, false, 0) };
+pub(super) fn or_down(readings: Vec<Result<ServerReading, Failure>>) -> Vec<ServerReading> {
+    let down = |failure: Failure| ServerReading {
+        status: failure.message(),
+        ..ServerReading::plain(Admin::Ready, false, 0)
+    };
     readings.into_iter().map(|reading| reading.unwrap_or_else(down)).collect()
 }
 
 /// The states of those that report. An error only if none does.
-pub(super) fn states(readings: Vec<Result<Reading, Failure>>) -> Result<Vec<Option<Admin>>, Failure> {
+pub(super) fn states(readings: Vec<Result<ServerReading, Failure>>) -> Result<Vec<Option<Admin>>, Failure> {
     if let Some(Err(failure)) = readings.first().filter(|_| readings.iter().all(Result::is_err)) {
         return Err(failure.clone());
     }

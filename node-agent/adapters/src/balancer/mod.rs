@@ -22,7 +22,7 @@ pub(crate) mod steps;
 pub use haproxy::Haproxy;
 pub use health::HealthUrls;
 pub use nginx::Nginx;
-pub use reading::{Admin, Away, Health, Reading};
+pub use reading::{Admin, Away, CheckCounter, ServerReading};
 pub use steps::HoldWatch;
 
 use async_trait::async_trait;
@@ -57,17 +57,17 @@ pub type Entries = BTreeMap<BalancerName, BalancerSpec>;
 #[async_trait]
 pub trait Balancer: Any + Send + Sync {
     /// What the balancer says of a server now.
-    async fn read(&self, server: &str) -> Result<Reading, Failure>;
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure>;
 
     /// Sets a server's state and reads it back.
-    async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure>;
+    async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure>;
 
     /// How often it is asked while something is awaited.
     fn poll(&self) -> Duration;
 
     /// For `lockkeeper check`: whether the servers of `spec` can be set. `all` are the entries that this host works. It changes
     /// nothing for users.
-    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<Checked, Failure>;
+    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<BalancerCheck, Failure>;
 
     /// The command with which a person reads a server.
     fn read_by_hand(&self, server: &str) -> String;
@@ -98,7 +98,7 @@ pub trait Balancer: Any + Send + Sync {
     }
 
     /// Reads several servers, in their order.
-    async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         let mut readings = Vec::with_capacity(servers.len());
         for server in servers {
             readings.push(self.read(server).await?);
@@ -160,7 +160,7 @@ pub trait Balancer: Any + Send + Sync {
 
     /// Gives a server back in the state that was captured. It waits for a balancer that does not answer, without a limit of its
     /// own: the caller drops the future at the step's deadline. May be repeated.
-    async fn admit(&self, server: &str, captured: Admin) -> Result<Reading, Failure> {
+    async fn admit(&self, server: &str, captured: Admin) -> Result<ServerReading, Failure> {
         admit::restore(self, server, captured).await
     }
 }
@@ -174,9 +174,9 @@ impl dyn Balancer {
 
 /// What [`Balancer::check`] found.
 #[derive(Debug, Default)]
-pub struct Checked {
+pub struct BalancerCheck {
     /// The servers of [`all_servers`] in their order, if the balancer knows their addresses.
-    pub readings: Vec<Reading>,
+    pub readings: Vec<ServerReading>,
     /// What else was verified or seen.
     pub seen: Vec<String>,
     /// The host of the balancer that answered, if it says.

@@ -3,7 +3,7 @@
 //!
 //! Only what `state` reads back counts. Knows nothing about the order of draining.
 
-use super::{Admin, Balancer, Checked, Entries, Reading, all_servers, first_line};
+use super::{Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers, first_line};
 use crate::{
     code::HostCode,
     exec::{Job, direct},
@@ -50,7 +50,7 @@ impl Program {
 
 #[async_trait]
 impl Balancer for Program {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         let said = self.call(&["state", server]).await?;
         reading(&said).ok_or_else(|| {
             HostCode::BalancerAnswer.failure(format!(
@@ -61,7 +61,7 @@ impl Balancer for Program {
         })
     }
 
-    async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         self.call(&["set", server, admin.as_str()]).await?;
         let reading = self.read(server).await?;
         if self.keeps(admin, reading.admin) {
@@ -82,7 +82,7 @@ impl Balancer for Program {
 
     /// The program is told only what is so already, and only of servers that get users. Who is out may be so for reasons that
     /// pass, and a program that is told `maint` would make it last.
-    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<Checked, Failure> {
+    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<BalancerCheck, Failure> {
         let mut seen = Vec::new();
         for server in all_servers(spec) {
             // Asked right before it is told the same, so that it undoes nothing that somebody did in between.
@@ -93,7 +93,7 @@ impl Balancer for Program {
                 seen.push(format!("{server} is out and was only read: {reading}"));
             }
         }
-        Ok(Checked { seen, ..Checked::default() })
+        Ok(BalancerCheck { seen, ..BalancerCheck::default() })
     }
 
     fn read_by_hand(&self, server: &str) -> String {
@@ -120,7 +120,7 @@ pub(super) fn command_line(command: &[String], arguments: &[&str]) -> String {
 }
 
 /// `ready|drain|maint up|down SESSIONS`, and nothing else: an answer that is half understood is none.
-pub(super) fn reading(said: &str) -> Option<Reading> {
+pub(super) fn reading(said: &str) -> Option<ServerReading> {
     let words: Vec<&str> = said.split_ascii_whitespace().collect();
     let [admin, up, sessions] = words.as_slice() else { return None };
     let up = match *up {
@@ -128,7 +128,7 @@ pub(super) fn reading(said: &str) -> Option<Reading> {
         "down" => false,
         _ => return None,
     };
-    Some(Reading::plain(Admin::parse(admin).ok()?, up, sessions.parse().ok()?))
+    Some(ServerReading::plain(Admin::parse(admin).ok()?, up, sessions.parse().ok()?))
 }
 
 #[cfg(test)]

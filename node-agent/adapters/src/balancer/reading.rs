@@ -44,7 +44,7 @@ impl std::fmt::Display for Admin {
 
 /// What the balancer itself says of a server, in one reading.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reading {
+pub struct ServerReading {
     /// What it was told.
     pub admin: Admin,
     /// HAProxy's bits behind that, and behind `away`.
@@ -60,7 +60,7 @@ pub struct Reading {
     /// Whether an agent-check is on, which may set what `admin` says.
     pub agent: bool,
     /// What its checks said since they last began, if they are complete enough to tell.
-    pub health: Option<Health>,
+    pub health: Option<CheckCounter>,
     /// Whether its configuration says `backup`: it gets users only while no other server can take them.
     pub spare: bool,
     /// Where it sends users; empty where that is not told.
@@ -96,7 +96,7 @@ impl std::fmt::Display for Away {
 
 /// Where a server's checks stand: from 0, up from `rise` on, full at `rise + fall - 1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Health {
+pub struct CheckCounter {
     /// Points now.
     pub points: u32,
     /// Passed checks in a row that make a server up.
@@ -105,7 +105,7 @@ pub struct Health {
     pub fall: u32,
 }
 
-impl Health {
+impl CheckCounter {
     /// Full points. After maintenance a server is up with only `rise` points and not one check made, so full points are
     /// a proof exactly if they lie above that.
     pub const fn is_full(self) -> bool {
@@ -113,7 +113,7 @@ impl Health {
     }
 }
 
-impl Reading {
+impl ServerReading {
     /// Of a balancer that tells no more than this. `up` is its last word, whether it has checks of its own or not.
     pub const fn plain(admin: Admin, up: bool, sessions: u64) -> Self {
         Self {
@@ -179,7 +179,7 @@ impl Reading {
     }
 }
 
-impl std::fmt::Display for Reading {
+impl std::fmt::Display for ServerReading {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let up = if self.up { "up" } else { "down" };
         if self.status.is_empty() {

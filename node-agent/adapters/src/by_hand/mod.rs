@@ -10,7 +10,7 @@ mod service;
 mod setting;
 
 pub use balancer::answer as maintenance;
-pub use database::{holder_out, restore};
+pub use database::{lock_out_migration, restore};
 
 use crate::spawn::UNIT_MARK;
 use lockkeeper_core::{
@@ -51,11 +51,11 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
         Action::StartService(service) => service::start(plan, service, captured),
         Action::ProveNoWriters(act) => database::sessions(plan, &act.database),
         Action::Backup(act) | Action::ProveBackup(act) => database::backup(plan, act),
-        Action::ShutDoor(act) => database::shut(plan, &act.database),
-        Action::MintCredential(_) => {
+        Action::LockOut(act) => database::lock_out(plan, &act.database),
+        Action::CreateLogin(_) => {
             vec!["# nothing to do: only Lockkeeper needs the temporary login".to_owned()]
         }
-        Action::AdmitHolder(act) => database::admit(plan, &act.database),
+        Action::AdmitMigration(act) => database::admit(plan, &act.database),
         Action::UpgradeDatabase(upgrade) => {
             let install = upgrade
                 .installs
@@ -70,15 +70,15 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
                 .to_owned(),
         ],
         Action::RestoreDatabase(act) => database::restore(plan, &act.database, &act.set),
-        Action::JudgeSchema(judge) => vec![probe(
+        Action::CheckSchema(check) => vec![probe(
             plan,
             &Probe::Sql {
-                database: judge.database.clone(),
-                query: judge.schema.query.clone(),
-                equals: judge.schema.after.clone(),
+                database: check.database.clone(),
+                query: check.schema.query.clone(),
+                equals: check.schema.after.clone(),
             },
         )],
-        Action::OpenDoor(act) => database::open(plan, &act.database, captured),
+        Action::Unlock(act) => database::open(plan, &act.database, captured),
         Action::Prove(prove) => {
             let acts = prove.by_hand.iter().map(|act| format!("# {act}"));
             acts.chain(prove.probes.iter().map(|p| probe(plan, p))).collect()

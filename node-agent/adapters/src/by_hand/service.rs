@@ -1,7 +1,7 @@
 //! The application itself.
 
 use super::shell;
-use crate::windows::application::{Part, parts};
+use crate::windows::application::{ApplicationPart, parts};
 use lockkeeper_core::{
     compose::UP,
     plan::{
@@ -23,7 +23,7 @@ pub fn stop(plan: &Plan, action: &ServiceAction) -> Vec<String> {
                 "kill -TERM PID".to_owned(),
             ]
         }
-        ServiceSpec::Windows(service) => on_windows(parts(service), Part::stop),
+        ServiceSpec::Windows(service) => on_windows(parts(service), ApplicationPart::stop),
         ServiceSpec::Systemd { units, .. } => systemctl("stop", units),
         ServiceSpec::Compose { project, .. } => vec![
             format!(
@@ -57,7 +57,9 @@ pub fn start(plan: &Plan, action: &ServiceAction, captured: Option<&str>) -> Vec
                 shell::word(&log)
             )]
         }
-        ServiceSpec::Windows(service) => on_windows(parts(service).into_iter().rev().collect(), Part::start),
+        ServiceSpec::Windows(service) => {
+            on_windows(parts(service).into_iter().rev().collect(), ApplicationPart::start)
+        }
         ServiceSpec::Systemd { units, .. } => systemctl("restart", units),
         // A new container has the project's restart policy again.
         ServiceSpec::Compose { project, .. } => {
@@ -67,7 +69,10 @@ pub fn start(plan: &Plan, action: &ServiceAction, captured: Option<&str>) -> Vec
 }
 
 /// What each part is told, and the look at it, as a console of Windows reads them.
-fn on_windows<'a>(parts: Vec<Part<'a>>, tell: impl Fn(&Part<'a>) -> Vec<String>) -> Vec<String> {
+fn on_windows<'a>(
+    parts: Vec<ApplicationPart<'a>>,
+    tell: impl Fn(&ApplicationPart<'a>) -> Vec<String>,
+) -> Vec<String> {
     let word = |text: &String| if text.contains(' ') { format!("\"{text}\"") } else { text.clone() };
     let line = |argv: Vec<String>| argv.iter().map(word).collect::<Vec<_>>().join(" ");
     parts.iter().flat_map(|part| [line(tell(part)), line(part.look())]).collect()

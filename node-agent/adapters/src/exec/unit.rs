@@ -11,7 +11,7 @@ use crate::{
     spawn::{
         End, FORM, GONE_LIMIT, KILL_GRACE, POLL, RunResult,
         end::Family,
-        proc::{self, Identity},
+        proc::{self, ProcessIdentity},
         spool::{Claim, Spool},
         starting::{end_runner, own_session},
     },
@@ -29,7 +29,7 @@ use tokio::{io::AsyncWriteExt, process::ChildStdin, time::Instant};
 
 /// What is known of a unit by its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Known {
+pub enum UnitFacts {
     /// Nothing of it ever ran.
     Nothing,
     /// A runner claimed it; it may run, have ended, or have died.
@@ -54,10 +54,10 @@ impl Units {
     }
 
     /// Looks for a unit of this name.
-    pub fn known(&self, name: &str) -> Result<Known, Failure> {
+    pub fn known(&self, name: &str) -> Result<UnitFacts, Failure> {
         Ok(match self.spool(name).claimed()? {
-            Some(Claim::Runner(leader)) => Known::Begun(unit(name, leader)),
-            Some(Claim::Void) | None => Known::Nothing,
+            Some(Claim::Runner(leader)) => UnitFacts::Begun(unit(name, leader)),
+            Some(Claim::Void) | None => UnitFacts::Nothing,
         })
     }
 
@@ -72,7 +72,7 @@ impl Units {
         let account = super::account::for_runner().await;
         let spool = self.spool(name);
         if !spool.create()? {
-            if let Known::Begun(unit) = self.known(name)? {
+            if let UnitFacts::Begun(unit) = self.known(name)? {
                 return self.wait(&unit).await;
             }
             self.set_aside(&spool)?;
@@ -187,7 +187,7 @@ impl Units {
         if spool.result()?.is_some() {
             return Ok(());
         }
-        let leader = Identity::from(unit);
+        let leader = ProcessIdentity::from(unit);
         if leader.lives() {
             // The runner ends its command itself and leaves a result; it gets the command's grace and some more.
             end_runner(unit.pid, spool.dir());
@@ -214,17 +214,17 @@ impl Units {
     /// The processes of the unit of this name, also those that outlived its runner; none if it never began.
     pub fn family_of(&self, name: &str) -> Result<Option<Family>, Failure> {
         Ok(match self.known(name)? {
-            Known::Begun(unit) => Some(self.family(&unit, None)),
-            Known::Nothing => None,
+            UnitFacts::Begun(unit) => Some(self.family(&unit, None)),
+            UnitFacts::Nothing => None,
         })
     }
 
     fn family(&self, unit: &Unit, spare: Option<u32>) -> Family {
-        Family { leader: Identity::from(unit), mark: Job::mark(self.spool(&unit.name).dir()), spare }
+        Family { leader: ProcessIdentity::from(unit), mark: Job::mark(self.spool(&unit.name).dir()), spare }
     }
 }
 
-async fn ended_by_itself(spool: &Spool, leader: &Identity, limit: Duration) -> Result<bool, Failure> {
+async fn ended_by_itself(spool: &Spool, leader: &ProcessIdentity, limit: Duration) -> Result<bool, Failure> {
     let end = Instant::now() + limit;
     while Instant::now() < end {
         if spool.result()?.is_some() && !leader.lives() {
@@ -238,7 +238,7 @@ async fn ended_by_itself(spool: &Spool, leader: &Identity, limit: Duration) -> R
     Ok(false)
 }
 
-fn unit(name: &str, leader: Identity) -> Unit {
+fn unit(name: &str, leader: ProcessIdentity) -> Unit {
     Unit { name: name.to_owned(), pid: leader.pid, started: leader.started, boot: leader.boot }
 }
 

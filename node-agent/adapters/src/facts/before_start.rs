@@ -3,7 +3,7 @@
 
 use crate::{
     release::version::version,
-    steps::{Settings, engines::Engines},
+    steps::{HostSettings, engines::Engines},
 };
 use futures::future::join_all;
 use lockkeeper_agent::host::{FactsQuery, Failure};
@@ -21,7 +21,7 @@ pub async fn installed(query: &FactsQuery) -> Option<Result<String, String>> {
 
 /// Every database of the query, all at once. Each ends within its engine's own limits.
 pub async fn databases(
-    settings: &Settings,
+    settings: &HostSettings,
     query: &FactsQuery,
 ) -> BTreeMap<DatabaseName, Result<BeforeStart, Failure>> {
     let engines = Engines::new(settings);

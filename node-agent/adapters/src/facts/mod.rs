@@ -41,7 +41,7 @@ use lockkeeper_agent::{
     clock::SystemClock,
     data::ISOLATION,
     host::{DatabaseFacts, FactsQuery, Failure, HostFacts, Proof},
-    isolation::Note,
+    isolation::IsolationNote,
 };
 use lockkeeper_core::{
     cluster::{BalancerSpec, DatabaseSpec},
@@ -125,7 +125,7 @@ impl Inspector {
     }
 
     pub(crate) async fn look_at_host(&self, query: &FactsQuery) -> HostFacts {
-        let note = Note::load(&self.steps.settings.data_dir.join(ISOLATION));
+        let note = IsolationNote::load(&self.steps.settings.data_dir.join(ISOLATION));
         let mut facts = HostFacts {
             isolated: !matches!(note, Ok(None)),
             isolation_proven: matches!(&note, Ok(Some(note)) if note.is_kept(&SystemClock)),

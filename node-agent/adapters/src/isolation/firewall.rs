@@ -1,7 +1,7 @@
 //! Puts the ruleset in force, cuts what was connected, reads it back, and takes it away.
 
 use super::{
-    Standing,
+    IsolationState,
     rules::{Isolation, Shown, TABLE, shown},
 };
 use crate::{
@@ -26,7 +26,7 @@ pub const CHECKED: &str = "nft would accept them";
 /// Puts it in force: checked, in one transaction, read back, and established connections cut.
 pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure> {
     // A new table has a new counter, and a proof that is under way would fail by that.
-    if matches!(standing(isolation).await, Ok(Standing::Whole(_))) {
+    if matches!(standing(isolation).await, Ok(IsolationState::Whole(_))) {
         return cut(isolation).await;
     }
     let file = scratch.join("isolation.nft");
@@ -35,11 +35,11 @@ pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure>
     told(&["nft", "-c", "-f", &path]).await?;
     told(&["nft", "-f", &path]).await?;
     match standing(isolation).await? {
-        Standing::Whole(_) => {}
-        Standing::Absent => {
+        IsolationState::Whole(_) => {}
+        IsolationState::Absent => {
             return Err(HostCode::IsolationReadBack.failure("no isolation rules are installed"));
         }
-        Standing::Differs(how) => return Err(HostCode::IsolationReadBack.failure(how)),
+        IsolationState::Differs(how) => return Err(HostCode::IsolationReadBack.failure(how)),
     }
     cut(isolation).await
 }
@@ -47,7 +47,7 @@ pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure>
 /// Whether it could be put in force; changes nothing. Not by the file of [`raise`], which may be read at the same moment.
 pub async fn check(isolation: &Isolation) -> Result<(), Failure> {
     let argv = ["nft", "-c", "-f", "-"];
-    judged(&argv, direct::told(&job(&argv), &isolation.script()).await).map(drop)
+    output_of(&argv, direct::told(&job(&argv), &isolation.script()).await).map(drop)
 }
 
 /// Takes it away. Nothing to take is a success.
@@ -63,9 +63,9 @@ pub async fn lower() -> Result<(), Failure> {
 }
 
 /// Compares what stands in the kernel with what is wanted.
-pub async fn standing(isolation: &Isolation) -> Result<Standing, Failure> {
-    let Some(read) = table().await? else { return Ok(Standing::Absent) };
-    Ok(Standing::of(&isolation.expected(), &read.lines, read.refused))
+pub async fn standing(isolation: &Isolation) -> Result<IsolationState, Failure> {
+    let Some(read) = table().await? else { return Ok(IsolationState::Absent) };
+    Ok(IsolationState::of(&isolation.expected(), &read.lines, read.refused))
 }
 
 async fn table() -> Result<Option<Shown>, Failure> {
@@ -73,7 +73,7 @@ async fn table() -> Result<Option<Shown>, Failure> {
     if ran.end == End::Exited(1) && ran.stderr.contains("No such file or directory") {
         return Ok(None);
     }
-    ran.judge("nft -j list table", &[])?;
+    ran.check_exit("nft -j list table", &[])?;
     let read =
         shown(&ran.stdout).map_err(|e| HostCode::IsolationReadBack.failure(format!("nft's answer: {e}")))?;
     Ok(Some(read))
@@ -109,12 +109,12 @@ fn peer(line: &str) -> Option<IpAddr> {
 }
 
 async fn told(argv: &[&str]) -> Result<String, Failure> {
-    judged(argv, run(argv).await)
+    output_of(argv, run(argv).await)
 }
 
 /// What a program said. One that is not installed refuses as one that may not.
-fn judged(argv: &[&str], ran: Result<RunResult, Failure>) -> Result<String, Failure> {
-    let said = ran.and_then(|ran| ran.judge(&argv.join(" "), &[]).map(|()| ran.stdout));
+fn output_of(argv: &[&str], ran: Result<RunResult, Failure>) -> Result<String, Failure> {
+    let said = ran.and_then(|ran| ran.check_exit(&argv.join(" "), &[]).map(|()| ran.stdout));
     said.map_err(|failure| HostCode::IsolationRefused.failure(failure.message()))
 }
 

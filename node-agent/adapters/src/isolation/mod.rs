@@ -12,7 +12,7 @@ pub mod rules;
 pub mod watch;
 
 pub use firewall::{CHECKED, check, lower, raise, standing};
-pub use prove::{Attempt, Proof, prove};
+pub use prove::{ConnectionAttempt, IsolationCheck, prove};
 pub use rules::{Isolation, TABLE};
 pub use watch::Guarded;
 
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 /// What stands in the kernel.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum IsolationState {
     /// No table of ours.
     Absent,
     /// Exactly what was wanted; outgoing packets refused so far. Windows does not count them.
@@ -29,16 +29,16 @@ pub enum Standing {
     Differs(String),
 }
 
-impl Standing {
+impl IsolationState {
     /// By the lines that say what is wanted, and those that were read back.
     fn of(expected: &BTreeSet<String>, found: &BTreeSet<String>, refused: u64) -> Self {
         if found == expected {
-            return Standing::Whole(refused);
+            return IsolationState::Whole(refused);
         }
         let only = |these: &BTreeSet<String>, others| {
             these.difference(others).cloned().collect::<Vec<_>>().join(", ")
         };
-        Standing::Differs(format!(
+        IsolationState::Differs(format!(
             "missing: [{}]; unexpected: [{}]",
             only(expected, found),
             only(found, expected)

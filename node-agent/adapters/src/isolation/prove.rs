@@ -4,7 +4,7 @@
 //! A refusal by the other side is an answer: a packet got there. Without the counter "no answer" might merely mean that
 //! the other side is down, and without the positive probes that this machine has no network yet.
 
-use super::{Standing, firewall::standing, rules::Isolation};
+use super::{IsolationState, firewall::standing, rules::Isolation};
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ no forbidden target is known, so none was tried: name what this machine must not
 
 /// One attempt and what became of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attempt {
+pub struct ConnectionAttempt {
     /// Where to.
     pub target: SocketAddr,
     /// What happened, for people.
@@ -29,11 +29,11 @@ pub struct Attempt {
 
 /// What was proven.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proof {
+pub struct IsolationCheck {
     /// Forbidden, tried, and without an answer.
-    pub refused: Vec<Attempt>,
+    pub refused: Vec<ConnectionAttempt>,
     /// Allowed, tried, and answered.
-    pub reached: Vec<Attempt>,
+    pub reached: Vec<ConnectionAttempt>,
     /// Outgoing packets that our rules counted as refused during the attempts.
     pub packets_refused: u64,
 }
@@ -51,7 +51,7 @@ pub async fn prove(
     isolation: &Isolation,
     forbidden: &[SocketAddr],
     allowed: &[SocketAddr],
-) -> Result<Proof, Failure> {
+) -> Result<IsolationCheck, Failure> {
     if forbidden.is_empty() {
         return Err(HostCode::IsolationBlind.failure(NONE_FORBIDDEN));
     }
@@ -64,10 +64,10 @@ pub async fn prove(
     // Windows has no counter, but tells each caller whom a filter stops.
     let denied = refused.iter().filter(|(_, saw)| matches!(saw, Saw::Denied(_))).count() as u64;
     let packets_refused = if cfg!(windows) { denied } else { counted };
-    let mut proof = Proof { refused: Vec::new(), reached: Vec::new(), packets_refused };
+    let mut proof = IsolationCheck { refused: Vec::new(), reached: Vec::new(), packets_refused };
     for (target, saw) in refused {
         match saw {
-            Saw::Nothing(saw) | Saw::Denied(saw) => proof.refused.push(Attempt { target, saw }),
+            Saw::Nothing(saw) | Saw::Denied(saw) => proof.refused.push(ConnectionAttempt { target, saw }),
             Saw::Answer(saw) => {
                 return Err(HostCode::IsolationLeak
                     .failure(format!("{target} is forbidden and can be reached: {saw}")));
@@ -76,7 +76,7 @@ pub async fn prove(
     }
     for (target, saw) in reached {
         match saw {
-            Saw::Answer(saw) => proof.reached.push(Attempt { target, saw }),
+            Saw::Answer(saw) => proof.reached.push(ConnectionAttempt { target, saw }),
             Saw::Nothing(saw) | Saw::Denied(saw) => {
                 let text = format!(
                     "{target} is allowed and cannot be reached ({saw}): perhaps there is no network yet"
@@ -97,9 +97,9 @@ pub async fn prove(
 
 async fn whole(isolation: &Isolation) -> Result<u64, Failure> {
     match standing(isolation).await? {
-        Standing::Whole(refused) => Ok(refused),
-        Standing::Absent => Err(HostCode::IsolationLeak.failure("this machine is not isolated")),
-        Standing::Differs(how) => Err(HostCode::IsolationReadBack.failure(how)),
+        IsolationState::Whole(refused) => Ok(refused),
+        IsolationState::Absent => Err(HostCode::IsolationLeak.failure("this machine is not isolated")),
+        IsolationState::Differs(how) => Err(HostCode::IsolationReadBack.failure(how)),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Proof is of a moment: it is repeated on a timer and whenever addresses, routes or our rules changed.
 
 use super::{
-    Standing,
+    IsolationState,
     firewall::{raise, standing},
-    prove::{Proof, prove},
+    prove::{IsolationCheck, prove},
     rules::Isolation,
 };
 use lockkeeper_agent::host::Failure;
@@ -46,8 +46,8 @@ impl Guarded {
     }
 
     /// Puts back what somebody changed, then proves.
-    async fn proven(&self, wanted: &impl Fn() -> bool) -> Result<Proof, Failure> {
-        if !matches!(standing(&self.isolation).await?, Standing::Whole(_)) && wanted() {
+    async fn proven(&self, wanted: &impl Fn() -> bool) -> Result<IsolationCheck, Failure> {
+        if !matches!(standing(&self.isolation).await?, IsolationState::Whole(_)) && wanted() {
             tracing::error!(
                 code = "LK5602",
                 "the isolation rules were changed from outside; applying them again"
@@ -58,7 +58,11 @@ impl Guarded {
     }
 
     /// Proves at once and then again and again, and tells every result, until it is not wanted any more.
-    pub async fn watch(&self, wanted: impl Fn() -> bool, mut tell: impl FnMut(&Result<Proof, Failure>)) {
+    pub async fn watch(
+        &self,
+        wanted: impl Fn() -> bool,
+        mut tell: impl FnMut(&Result<IsolationCheck, Failure>),
+    ) {
         while wanted() {
             let seen = network();
             let proof = self.proven(&wanted).await;
@@ -76,7 +80,7 @@ impl Guarded {
             tokio::time::sleep(LOOK).await;
             let rules_due = look.is_multiple_of(RULES_EVERY);
             let rules_changed =
-                rules_due && !matches!(standing(&self.isolation).await, Ok(Standing::Whole(_)));
+                rules_due && !matches!(standing(&self.isolation).await, Ok(IsolationState::Whole(_)));
             if rules_changed || network() != seen || begun.elapsed() >= EVERY {
                 return;
             }

@@ -58,7 +58,7 @@ async fn printed(argv: &[&str]) -> Result<String, String> {
     let result =
         direct::run(&Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), ASK_WITHIN)).await;
     result
-        .and_then(|result| result.judge(&argv.join(" "), &[]).map(|()| result.stdout))
+        .and_then(|result| result.check_exit(&argv.join(" "), &[]).map(|()| result.stdout))
         .map_err(|failure| failure.message())
 }
 
@@ -71,7 +71,7 @@ impl UnpackedImage {
             .map(str::to_owned);
         let unpacked = direct::run(&Job::look(argv.into(), UNPACK_WITHIN)).await;
         unpacked
-            .and_then(|result| result.judge(&format!("unpacking {reference}"), &[]))
+            .and_then(|result| result.check_exit(&format!("unpacking {reference}"), &[]))
             .map_err(|failure| failure.message())?;
         Ok(Self {
             directory,

@@ -3,11 +3,11 @@
 
 mod fingerprint;
 pub(crate) mod image;
-mod judge;
 pub(crate) mod login_file;
 pub(crate) mod one_off;
 pub(crate) mod pooler;
 mod rows;
+mod schema_check;
 pub(crate) mod steps;
 mod together;
 mod watch;
@@ -60,7 +60,7 @@ pub(crate) async fn try_launches(units: &[String]) -> Vec<Proof> {
         let empty = CommandSpec::plain(vec!["/bin/true".to_owned()], Millis::from_secs(30));
         let job = Job::of_site(&CommandSpec { unit: unit.clone(), ..empty }, Vec::new());
         let what = format!("an empty command with the settings of {unit}");
-        let ended = direct::run(&job).await.and_then(|result| result.judge(&what, &[]));
+        let ended = direct::run(&job).await.and_then(|result| result.check_exit(&what, &[]));
         let seen = ended.map(|()| format!("{what} has run"));
         let seen = seen.map_err(|failure| HostCode::CommandNotStarted.failure(failure.message()));
         proofs.push(crate::steps::proof(APPLICATION, "start a migration", seen));

@@ -6,11 +6,11 @@ use lockkeeper_core::plan::{Action, limits};
 
 /// Runs the database's `pooler_reset` if `work` unlocks it.
 pub(crate) async fn reset(work: &Work) -> Result<(), Failure> {
-    let Action::OpenDoor(step) = &work.action else { return Ok(()) };
+    let Action::Unlock(step) = &work.action else { return Ok(()) };
     let command = work.targets.databases.get(&step.database).map(|database| &database.access.pooler_reset);
     let Some(command) = command.filter(|command| !command.is_empty()) else { return Ok(()) };
     let ran = direct::run(&Job::look(command.clone(), limits::COMMAND)).await;
-    match ran.and_then(|ran| ran.judge("pooler_reset", &[])) {
+    match ran.and_then(|ran| ran.check_exit("pooler_reset", &[])) {
         Err(failure) if work.attempt.0 <= 1 => Err(Failure {
             text: format!(
                 "{}; drop the pooler's clients by hand: a retry unlocks even if this fails again",

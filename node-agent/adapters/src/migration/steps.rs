@@ -22,7 +22,7 @@ use lockkeeper_core::{
         action::{Action, CommandSpec, CredentialDelivery, UpgradeDatabase},
     },
 };
-use lockkeeper_database::lockout::judge::{Judgement, same};
+use lockkeeper_database::lockout::schema_state::{SchemaState, same};
 use lockkeeper_platform::fs::{self as platform, OpenOptionsExt as _};
 use secrecy::{ExposeSecret, SecretString};
 use std::{
@@ -66,24 +66,24 @@ impl Steps {
             return Ok(running);
         }
         let step = &at_backup(work, step);
-        let (judgement, value) =
-            self.engines.during(work, &step.database)?.judge(&step.schema, false).await?;
-        Ok(match judgement {
+        let (schema_state, value) =
+            self.engines.during(work, &step.database)?.schema_state(&step.schema, false).await?;
+        Ok(match schema_state {
             // A tool may write the version before its patches run: one that broke off in between reads the same.
-            Judgement::Finished if step.resumes => Precheck::Ready { captured: String::new() },
-            Judgement::Finished => Precheck::Mismatch {
+            SchemaState::Finished if step.resumes => Precheck::Ready { captured: String::new() },
+            SchemaState::Finished => Precheck::Mismatch {
                 expected: format!("schema {}, as before", step.schema.before),
                 found: format!(
                     "schema {value}, written by a migration that was not seen to finish, and the tool \
                      does not resume"
                 ),
             },
-            Judgement::AsBefore => Precheck::Ready { captured: String::new() },
+            SchemaState::AsBefore => Precheck::Ready { captured: String::new() },
             // Without a value before there is no untouched; the plan that has none says so on its first page.
-            Judgement::Touched if step.resumes || step.schema.before.is_empty() => {
+            SchemaState::Touched if step.resumes || step.schema.before.is_empty() => {
                 Precheck::Ready { captured: String::new() }
             }
-            Judgement::Touched => Precheck::Mismatch {
+            SchemaState::Touched => Precheck::Mismatch {
                 expected: format!("schema {}, unmodified", step.schema.before),
                 found: format!("schema {value}, and the tool does not resume"),
             },
@@ -92,7 +92,7 @@ impl Steps {
 
     async fn upgrade_values(&self, work: &Work, step: &UpgradeDatabase) -> Result<Values, Failure> {
         let mut values = self.values(work);
-        let held = self.engines.during(work, &step.database)?.holder_values(work).await?;
+        let held = self.engines.during(work, &step.database)?.migration_values(work).await?;
         add_login(&mut values, held);
         Ok(values)
     }
@@ -132,7 +132,7 @@ impl Steps {
         step: &UpgradeDatabase,
         tool: impl Future<Output = Result<RunResult, Failure>>,
     ) -> Result<String, Failure> {
-        let told = self.beside_the_door(work, step, tool).await;
+        let told = self.watching_sessions(work, step, tool).await;
         if told.is_err() {
             self.give_up_stay(work).await;
         }
@@ -149,7 +149,7 @@ impl Steps {
         }
     }
 
-    async fn beside_the_door(
+    async fn watching_sessions(
         &self,
         work: &Work,
         step: &UpgradeDatabase,
@@ -213,9 +213,9 @@ impl Steps {
             Err(failure) => failure,
         };
         let step = &at_backup(work, step);
-        match self.engines.during(work, &step.database)?.judge(&step.schema, false).await {
-            Ok((judgement, value)) => {
-                Err(Failure { text: format!("{}; {}", failure.text, left(judgement, &value)), ..failure })
+        match self.engines.during(work, &step.database)?.schema_state(&step.schema, false).await {
+            Ok((schema_state, value)) => {
+                Err(Failure { text: format!("{}; {}", failure.text, left(schema_state, &value)), ..failure })
             }
             Err(unread) => Err(Failure {
                 text: format!("{}; the schema could not be read: {unread}", failure.text),
@@ -233,11 +233,11 @@ impl Steps {
         let step = &at_backup(work, step);
         // A note is left only when the tool ended well.
         let ended_well = attempt.note()?.is_some();
-        let (judgement, value) =
-            self.engines.during(work, &step.database)?.judge(&step.schema, ended_well).await?;
+        let (schema_state, value) =
+            self.engines.during(work, &step.database)?.schema_state(&step.schema, ended_well).await?;
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
-        Ok(match judgement {
-            Judgement::Finished if ended_well => {
+        Ok(match schema_state {
+            SchemaState::Finished if ended_well => {
                 for database in work.targets.migrated_by(&step.database) {
                     let left = self.engines.during(work, database)?.foreign_locks().await?;
                     if let Some(mark) = left.locks.iter().find(|lock| lock.is_failed_migration()) {
@@ -268,7 +268,8 @@ impl Steps {
                     done.outputs.insert(StepValue::CatalogMigrated.of(&step.database), value);
                 }
                 for other in work.targets.migrated_with(&step.database) {
-                    let (_, value) = self.engines.during(work, other)?.judge(&step.schema, true).await?;
+                    let (_, value) =
+                        self.engines.during(work, other)?.schema_state(&step.schema, true).await?;
                     done.evidence.push_str(&format!("; {other} has schema {value}"));
                     done.outputs.insert(StepValue::CatalogMigrated.of(other), value);
                 }
@@ -278,10 +279,10 @@ impl Steps {
                 }
                 Postcheck::Proven(done)
             }
-            Judgement::Finished => {
-                Postcheck::Refuted(HostCode::CommandFailed.failure(left(judgement, &value)))
+            SchemaState::Finished => {
+                Postcheck::Refuted(HostCode::CommandFailed.failure(left(schema_state, &value)))
             }
-            Judgement::AsBefore | Judgement::Touched => {
+            SchemaState::AsBefore | SchemaState::Touched => {
                 let expected = match step.schema.after.trim() {
                     "" => "a different version, not lower than before".to_owned(),
                     after => format!("{after:?}"),
@@ -290,7 +291,7 @@ impl Steps {
                     "{} reported success, but the schema reads {value:?}, and {expected} was expected; \
                      {}. If the migration did finish, schema.query or schema.after is wrong",
                     what(&step.command),
-                    left(judgement, &value)
+                    left(schema_state, &value)
                 )))
             }
         })
@@ -298,13 +299,13 @@ impl Steps {
 }
 
 /// What a failed attempt left, as far as the schema's version tells. The rest is judged once nobody can write any more.
-fn left(judgement: Judgement, value: &str) -> String {
-    match judgement {
-        Judgement::AsBefore => format!("the schema version is still {value}"),
-        Judgement::Finished => {
+fn left(schema_state: SchemaState, value: &str) -> String {
+    match schema_state {
+        SchemaState::AsBefore => format!("the schema version is still {value}"),
+        SchemaState::Finished => {
             format!("the database has the new version (schema {value}), but its migration did not finish")
         }
-        Judgement::Touched => format!("the database was modified (schema {value})"),
+        SchemaState::Touched => format!("the database was modified (schema {value})"),
     }
 }
 

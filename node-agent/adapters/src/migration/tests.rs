@@ -10,7 +10,7 @@ use crate::{
 use lockkeeper_agent::host::VersionQuery;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::action::{CommandSpec, Probe, SchemaJudge, Until},
+    plan::action::{CommandSpec, Probe, SchemaProbe, Until},
     time::Millis,
 };
 use lockkeeper_kit::systemd::{install, is_on_host, sh};
@@ -49,7 +49,7 @@ async fn migration_by(credential: CredentialDelivery, command: CommandSpec) -> J
     let databases = BTreeMap::from([(database.clone(), serde_json::from_slice(spec.as_bytes()).unwrap())]);
     let targets = Targets { balancers: BTreeMap::new(), databases, members: BTreeMap::new() };
     let schema =
-        SchemaJudge { query: String::new(), before: String::new(), after: String::new(), may_stay: false };
+        SchemaProbe { query: String::new(), before: String::new(), after: String::new(), may_stay: false };
     let step = UpgradeDatabase {
         database,
         command,
@@ -224,7 +224,7 @@ async fn a_transient_unit_ends_as_its_command_does_and_with_its_job() {
         () = begun => {}
     }
     let pid = fs::read_to_string("/tmp/pid").unwrap().trim().parse().unwrap();
-    let crate::exec::unit::Known::Begun(unit) = units.known("long").unwrap() else { panic!() };
+    let crate::exec::unit::UnitFacts::Begun(unit) = units.known("long").unwrap() else { panic!() };
     assert!(proc::process(pid).is_some());
     units.kill(&unit).await.unwrap();
     assert!(proc::process(pid).is_none());

@@ -10,14 +10,14 @@ use lockkeeper_core::{
 /// A step of the attempt, once for each further database of its migration.
 pub(super) fn on_others(work: &Work) -> Vec<(&DatabaseName, Work)> {
     let first = match &work.action {
-        Action::AdmitHolder(step) | Action::CloseGrant(step) => &step.database,
+        Action::AdmitMigration(step) | Action::CloseGrant(step) => &step.database,
         Action::UpgradeDatabase(step) => &step.database,
         _ => return Vec::new(),
     };
     let on = |other: &DatabaseName| {
         let mut work = work.clone();
         match &mut work.action {
-            Action::AdmitHolder(step) | Action::CloseGrant(step) => step.database = other.clone(),
+            Action::AdmitMigration(step) | Action::CloseGrant(step) => step.database = other.clone(),
             Action::UpgradeDatabase(step) => step.database = other.clone(),
             _ => {}
         }
@@ -32,12 +32,12 @@ pub(super) fn on_others(work: &Work) -> Vec<(&DatabaseName, Work)> {
 /// Adds what the step has found in another database. The attempt has left the first unmodified only if it left that one so too.
 fn add(work: &Work, done: &mut Done, other: &DatabaseName, of_other: Done) {
     let is_as_before = |done: &Done, database| {
-        let read = done.outputs.get(&StepValue::Judge.of(database));
+        let read = done.outputs.get(&StepValue::SchemaFound.of(database));
         read.is_some() && read == work.inputs.get(&StepValue::SchemaBefore.of(database))
     };
     let first = work.targets.migration_of(other);
     if is_as_before(done, first) && !is_as_before(&of_other, other) {
-        let read = done.outputs.entry(StepValue::Judge.of(first)).or_default();
+        let read = done.outputs.entry(StepValue::SchemaFound.of(first)).or_default();
         read.push_str(&format!(" as before, but {other} may be modified"));
     }
     done.evidence = format!("{}; {}", done.evidence, of_other.evidence);
@@ -70,7 +70,7 @@ impl Steps {
     pub(crate) async fn perform_together(&self, work: &Work, first: &DatabaseName) -> Result<(), Failure> {
         let others = on_others(work);
         let mut all = Vec::from_iter(others.iter().map(|(other, work)| (*other, work)));
-        let place = if matches!(work.action, Action::AdmitHolder(_)) { 0 } else { all.len() };
+        let place = if matches!(work.action, Action::AdmitMigration(_)) { 0 } else { all.len() };
         all.insert(place, (first, work));
         for (database, work) in all {
             let adapter = self.engines.during(work, database)?;

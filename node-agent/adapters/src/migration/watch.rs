@@ -65,8 +65,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_breach_is_kept_and_the_tool_goes_on() {
-        let told = Some(DatabaseCode::StrangerAfterShut);
-        assert_eq!(third_look(DatabaseCode::StrangerAfterShut).await, (5, told));
+        let told = Some(DatabaseCode::ClientAfterLockout);
+        assert_eq!(third_look(DatabaseCode::ClientAfterLockout).await, (5, told));
     }
 
     #[tokio::test(start_paused = true)]

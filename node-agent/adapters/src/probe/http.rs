@@ -1,9 +1,9 @@
 //! One HTTP request and what must be true of its answer.
 
-use super::Sight;
+use super::ProbeResult;
 use crate::{
     code::HostCode,
-    http::{Answer, Ask, exchange, parse},
+    http::{HttpRequest, HttpResponse, exchange, parse},
 };
 use lockkeeper_core::{output::quoted, step::action::Https, time::Millis};
 use std::collections::BTreeMap;
@@ -26,22 +26,24 @@ pub struct Wanted<'a> {
 }
 
 /// Asks once and judges.
-pub async fn look(url: &str, wanted: &Wanted<'_>) -> Sight {
+pub async fn look(url: &str, wanted: &Wanted<'_>) -> ProbeResult {
     let Some(uri) = parse(url) else {
         let text = format!("{url:?} cannot be asked; allowed: http://HOST[:PORT]/PATH, or https://");
-        return Sight::Never(HostCode::ProbeInvalid.failure(text));
+        return ProbeResult::Never(HostCode::ProbeInvalid.failure(text));
     };
-    match tokio::time::timeout(wanted.timeout.into(), exchange(&uri, Ask::trusting(wanted.https))).await {
-        Err(_) => Sight::Missed(format!("{url}: no answer within {}", wanted.timeout)),
-        Ok(Err(why)) => Sight::Missed(format!("{url}: {why}")),
-        Ok(Ok(answer)) => match judge(&answer, wanted) {
-            Ok(seen) => Sight::Passed(format!("{url}: {seen}")),
-            Err(miss) => Sight::Missed(format!("{url}: {miss}")),
+    match tokio::time::timeout(wanted.timeout.into(), exchange(&uri, HttpRequest::trusting(wanted.https)))
+        .await
+    {
+        Err(_) => ProbeResult::Missed(format!("{url}: no answer within {}", wanted.timeout)),
+        Ok(Err(why)) => ProbeResult::Missed(format!("{url}: {why}")),
+        Ok(Ok(answer)) => match check_answer(&answer, wanted) {
+            Ok(seen) => ProbeResult::Passed(format!("{url}: {seen}")),
+            Err(miss) => ProbeResult::Missed(format!("{url}: {miss}")),
         },
     }
 }
 
-fn judge(answer: &Answer, wanted: &Wanted<'_>) -> Result<String, String> {
+fn check_answer(answer: &HttpResponse, wanted: &Wanted<'_>) -> Result<String, String> {
     let mut seen = vec![format!("status {}", answer.status.as_u16())];
     if answer.status.as_u16() != wanted.status {
         return Err(format!("expected status {}, found {}", wanted.status, answer.status.as_u16()));

@@ -4,7 +4,7 @@
 //! for beside it, also compressed, and read to its end first. Lines that cannot be found any more cannot be proven harmless, so then the
 //! probe does not pass.
 
-use super::Sight;
+use super::ProbeResult;
 use crate::files::tree::walker;
 use crate::{code::HostCode, files::wildcard, trusted};
 use flate2::read::MultiGzDecoder;
@@ -91,7 +91,7 @@ pub struct Lines<'a> {
 }
 
 /// Scans once. No mark, no proof: then it is not known what is new.
-pub fn look(file: &str, mark: Option<&Mark>, lines: &Lines<'_>) -> Sight {
+pub fn look(file: &str, mark: Option<&Mark>, lines: &Lines<'_>) -> ProbeResult {
     let compile = |texts: &[String]| -> Result<Vec<Regex>, regex::Error> {
         texts.iter().map(|t| Regex::new(t)).collect()
     };
@@ -100,24 +100,26 @@ pub fn look(file: &str, mark: Option<&Mark>, lines: &Lines<'_>) -> Sight {
     let (must, must_not, harmless) = match compiled {
         Ok(compiled) => compiled,
         Err(error) => {
-            return Sight::Never(HostCode::ProbeInvalid.failure(format!("log {file}: {error}")));
+            return ProbeResult::Never(HostCode::ProbeInvalid.failure(format!("log {file}: {error}")));
         }
     };
     let Some(mark) = mark else {
-        return Sight::Missed(format!("{file}: its position was not recorded when the attempt began"));
+        return ProbeResult::Missed(format!("{file}: its position was not recorded when the attempt began"));
     };
     let logs = match gained_by_file(Path::new(file), mark) {
         Ok(logs) => logs,
-        Err(error) => return Sight::Missed(format!("{file}: {error}")),
+        Err(error) => return ProbeResult::Missed(format!("{file}: {error}")),
     };
     // A forbidden line is reported with its own file; a wanted one may be in any.
     for (log, text) in logs.iter().filter(|(log, _)| log != Path::new(file)) {
-        if let never @ Sight::Never(_) = judge(&log.to_string_lossy(), text, &[], (&must_not, &harmless)) {
+        if let never @ ProbeResult::Never(_) =
+            check_log(&log.to_string_lossy(), text, &[], (&must_not, &harmless))
+        {
             return never;
         }
     }
     let lines: Vec<&str> = logs.iter().flat_map(|(_, text)| text.lines()).collect();
-    judge(file, &lines.join("\n"), &must, (&must_not, &harmless))
+    check_log(file, &lines.join("\n"), &must, (&must_not, &harmless))
 }
 
 /// What each file that `path` names has gained.
@@ -138,7 +140,12 @@ fn gained_by_file(path: &Path, mark: &Mark) -> io::Result<Vec<(PathBuf, String)>
     files.into_iter().map(read).collect()
 }
 
-fn judge(file: &str, text: &str, must: &[Regex], (must_not, harmless): (&[Regex], &[Regex])) -> Sight {
+fn check_log(
+    file: &str,
+    text: &str,
+    must: &[Regex],
+    (must_not, harmless): (&[Regex], &[Regex]),
+) -> ProbeResult {
     let harms = |line: &&str| !harmless.iter().any(|pattern| pattern.is_match(line));
     for pattern in must_not {
         if let Some(line) = text.lines().filter(harms).find(|l| pattern.is_match(l)) {
@@ -147,16 +154,16 @@ fn judge(file: &str, text: &str, must: &[Regex], (must_not, harmless): (&[Regex]
                 "{file}: found {line:?}, which matches the forbidden pattern {pattern}; if that does no \
                  harm, list it as harmless and amend the plan"
             );
-            return Sight::Never(HostCode::LogForbidden.failure(text));
+            return ProbeResult::Never(HostCode::LogForbidden.failure(text));
         }
     }
     if let Some(pattern) = must.iter().find(|p| !text.lines().any(|l| p.is_match(l))) {
-        return Sight::Missed(format!(
+        return ProbeResult::Missed(format!(
             "{file}: no line matches {pattern} in {} new lines",
             text.lines().count()
         ));
     }
-    Sight::Passed(format!(
+    ProbeResult::Passed(format!(
         "{file}: {} new lines, {} of {} wanted patterns found, none of {} forbidden",
         text.lines().count(),
         must.len(),
@@ -266,15 +273,15 @@ mod tests {
         file.write_all(text.as_bytes()).unwrap();
     }
 
-    fn scan(path: &Path, mark: &Mark) -> Sight {
+    fn scan(path: &Path, mark: &Mark) -> ProbeResult {
         let (must, must_not) = (["started in \\d+ s".to_owned()], ["ERROR".to_owned()]);
         let lines =
             Lines { must: &must, must_not: &must_not, harmless: &["ERROR: no mail server$".to_owned()] };
         look(path.to_str().unwrap(), Some(mark), &lines)
     }
 
-    fn passed(sight: &Sight) -> bool {
-        matches!(sight, Sight::Passed(_))
+    fn passed(sight: &ProbeResult) -> bool {
+        matches!(sight, ProbeResult::Passed(_))
     }
 
     #[test]
@@ -293,7 +300,7 @@ mod tests {
         fs::create_dir(at("auth")).unwrap();
         append(&at("auth/app.log"), "ERROR now\n");
         assert!(
-            matches!(scan(&pattern, &mark), Sight::Never(failure) if failure.text.contains("auth/app.log"))
+            matches!(scan(&pattern, &mark), ProbeResult::Never(failure) if failure.text.contains("auth/app.log"))
         );
     }
 
@@ -318,7 +325,7 @@ mod tests {
         append(&log, "ERROR: no mail server\nstarted in 1 s\n");
         assert!(passed(&scan(&log, &mark)));
         append(&log, "ERROR: no mail server, and no disk\n");
-        let Sight::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
+        let ProbeResult::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
         assert!(why.text.contains("and no disk") && why.text.contains("list it as harmless"), "{why}");
     }
 
@@ -331,7 +338,7 @@ mod tests {
         append(&log, "ERROR before the rotation\n");
         fs::rename(&log, root.path().join("app.log.1")).unwrap();
         append(&log, "started in 3 s\n");
-        let Sight::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
+        let ProbeResult::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
         assert!(why.text.contains("before the rotation"), "{why}");
         fs::remove_file(root.path().join("app.log.1")).unwrap();
         assert!(!passed(&scan(&log, &mark)));
@@ -379,7 +386,7 @@ mod tests {
             "ERROR at the very beginning\nand then many lines that make it long again\nstarted in 6 s\n",
         )
         .unwrap();
-        let Sight::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
+        let ProbeResult::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
         assert!(why.text.contains("very beginning"), "{why}");
         let nothing = Lines { must: &[], must_not: &[], harmless: &[] };
         for wrong in [
@@ -387,8 +394,8 @@ mod tests {
             Lines { must_not: &["(".into()], ..nothing },
             Lines { harmless: &["(".into()], ..nothing },
         ] {
-            assert!(matches!(look("x", Some(&mark), &wrong), Sight::Never(_)));
+            assert!(matches!(look("x", Some(&mark), &wrong), ProbeResult::Never(_)));
         }
-        assert!(matches!(look(log.to_str().unwrap(), None, &nothing), Sight::Missed(_)));
+        assert!(matches!(look(log.to_str().unwrap(), None, &nothing), ProbeResult::Missed(_)));
     }
 }

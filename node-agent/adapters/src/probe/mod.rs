@@ -23,7 +23,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// What one look saw. Only `Passed` is a proof.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Sight {
+pub enum ProbeResult {
     /// As it shall be.
     Passed(String),
     /// Something else, or nothing.
@@ -43,14 +43,14 @@ pub struct Surroundings<'a> {
 }
 
 /// Looks once.
-pub async fn look(probe: &Probe, around: &Surroundings<'_>) -> Sight {
+pub async fn look(probe: &Probe, around: &Surroundings<'_>) -> ProbeResult {
     match sight(probe, around).await {
         Ok(sight) => sight,
-        Err(failure) => Sight::Never(failure),
+        Err(failure) => ProbeResult::Never(failure),
     }
 }
 
-async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failure> {
+async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<ProbeResult, Failure> {
     let values = around.values;
     Ok(match probe {
         Probe::Http { url, status, contains, headers, json, timeout, https } => {
@@ -59,14 +59,16 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
         }
         Probe::Tcp { address, timeout } => tcp::look(&values.public(address)?, *timeout).await,
         Probe::Sql { database, query, equals } => match around.databases.get(database) {
-            None => Sight::Never(
+            None => ProbeResult::Never(
                 crate::HostCode::TargetMissing
                     .failure(format!("the plan has no connection to database {database}")),
             ),
             Some(adapter) => match adapter.query_value(query).await {
-                Err(failure) => Sight::Missed(format!("{database}: {failure}")),
-                Ok(found) if found == *equals => Sight::Passed(format!("{database}: {query} = {found}")),
-                Ok(found) => Sight::Missed(format!(
+                Err(failure) => ProbeResult::Missed(format!("{database}: {failure}")),
+                Ok(found) if found == *equals => {
+                    ProbeResult::Passed(format!("{database}: {query} = {found}"))
+                }
+                Ok(found) => ProbeResult::Missed(format!(
                     "{database}: {query}: expected {equals:?}, found {:?}",
                     quoted(&found)
                 )),
@@ -76,14 +78,14 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
             let filled = values.command(command)?;
             let what = command.argv.first().cloned().unwrap_or_default();
             let result = direct::run(&Job::of_application(&filled, values.secrets())).await;
-            match result.and_then(|result| result.judge(&what, &filled.success).map(|()| result)) {
-                Err(failure) => Sight::Missed(failure.message()),
+            match result.and_then(|result| result.check_exit(&what, &filled.success).map(|()| result)) {
+                Err(failure) => ProbeResult::Missed(failure.message()),
                 Ok(result) if result.stdout.contains(contains.as_str()) => {
-                    Sight::Passed(format!("{what}: {:?}{}", result.end, found(contains)))
+                    ProbeResult::Passed(format!("{what}: {:?}{}", result.end, found(contains)))
                 }
                 Ok(result) => {
                     let said: String = result.stdout.trim().chars().take(200).collect();
-                    Sight::Missed(format!(
+                    ProbeResult::Missed(format!(
                         "{what}: expected {contains:?} in its output, found {:?}",
                         quoted(&said)
                     ))

@@ -3,7 +3,7 @@
 //! Every request goes to the member itself. A redirect to another name, such as the site's public one, changes only the headers
 //! that a proxy would set.
 
-use crate::http::{Answer, Ask, exchange, parse};
+use crate::http::{HttpRequest, HttpResponse, exchange, parse};
 use futures::future::join_all;
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 use lockkeeper_core::{
@@ -99,7 +99,7 @@ struct Browser {
 
 impl Browser {
     /// The last address, its answer, and whether that is still a redirect.
-    async fn follow(&mut self, mut url: Url) -> Option<(Url, Answer, bool)> {
+    async fn follow(&mut self, mut url: Url) -> Option<(Url, HttpResponse, bool)> {
         let mut left = REDIRECTS_MAX;
         loop {
             let answer = self.get(&url, false).await?;
@@ -116,7 +116,7 @@ impl Browser {
         }
     }
 
-    async fn get(&self, shown: &Url, status_only: bool) -> Option<Answer> {
+    async fn get(&self, shown: &Url, status_only: bool) -> Option<HttpResponse> {
         let mut url = self.member.clone();
         url.set_path(shown.path());
         url.set_query(shown.query());
@@ -129,7 +129,12 @@ impl Browser {
         if shown.origin() != self.member.origin() {
             headers.extend([("host", host.as_str()), ("x-forwarded-proto", shown.scheme())]);
         }
-        let ask = Ask { headers: &headers, status_only, start_only: true, ..Ask::trusting(&self.https) };
+        let ask = HttpRequest {
+            headers: &headers,
+            status_only,
+            start_only: true,
+            ..HttpRequest::trusting(&self.https)
+        };
         exchange(&url, ask).await.ok()
     }
 }

@@ -3,7 +3,7 @@
 //! A break starts the time anew, and so does a gap in which nobody looked. Knows nothing about deadlines: the caller
 //! looks again until its own has passed.
 
-use super::{Sight, Surroundings, look};
+use super::{ProbeResult, Surroundings, look};
 use crate::clock;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
@@ -27,7 +27,7 @@ const GAP_MAX: Millis = Millis(1000);
 
 /// How long all probes must hold, and how often they are tried.
 #[derive(Debug, Clone, Copy)]
-pub struct Pace {
+pub struct SettlePace {
     /// Without a break.
     pub settle: Millis,
     /// Between two rounds.
@@ -36,7 +36,7 @@ pub struct Pace {
 
 /// How far a proof is; kept between calls for one attempt.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct SettleProgress {
     /// When it was first looked at.
     begun: Option<BootTime>,
     /// All probes passed from here on.
@@ -63,9 +63,9 @@ pub enum Finding {
 /// Looks for up to a second, or until it is settled. No probes prove nothing: the plan is wrong then, and it never passes.
 pub async fn pursue(
     probes: &[Probe],
-    pace: Pace,
+    pace: SettlePace,
     around: &Surroundings<'_>,
-    progress: &mut Progress,
+    progress: &mut SettleProgress,
 ) -> Finding {
     let begin = clock::boot();
     progress.begun.get_or_insert(begin);
@@ -124,23 +124,23 @@ async fn round_of(probes: &[Probe], around: &Surroundings<'_>) -> Result<String,
     let mut probes = probes.iter();
     while let Some(probe) = probes.next() {
         match look(probe, around).await {
-            Sight::Passed(what) => seen.push(what),
-            Sight::Missed(why) => {
+            ProbeResult::Passed(what) => seen.push(what),
+            ProbeResult::Missed(why) => {
                 // A server such as Tomcat outlives an application that has failed, and only the log says so.
                 for log in probes.filter(|probe| matches!(probe, Probe::Log { .. })) {
-                    if let Sight::Never(failure) = look(log, around).await {
+                    if let ProbeResult::Never(failure) = look(log, around).await {
                         return Err(Stop::Never(failure));
                     }
                 }
                 return Err(Stop::Missed(why));
             }
-            Sight::Never(failure) => return Err(Stop::Never(failure)),
+            ProbeResult::Never(failure) => return Err(Stop::Never(failure)),
         }
     }
     Ok(seen.join("\n"))
 }
 
-impl Progress {
+impl SettleProgress {
     /// How long it has been looked at.
     pub fn age(&self) -> Millis {
         self.begun.map_or(Millis(0), |begun| clock::boot().since(begun))
@@ -193,7 +193,8 @@ mod tests {
     #[test]
     fn the_last_round_waits_for_the_end_of_settling_and_not_for_a_whole_interval() {
         let pause = |good_since: Option<u64>, last| {
-            let progress = Progress { good_since: good_since.map(BootTime), ..Progress::default() };
+            let progress =
+                SettleProgress { good_since: good_since.map(BootTime), ..SettleProgress::default() };
             progress.pause(BootTime(last), Millis(5000), Millis(6000)).0
         };
         assert_eq!(pause(None, 100), 5000, "nothing has passed yet");
@@ -204,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_quick_start_is_noticed_at_once_and_a_slow_one_is_asked_at_the_interval() {
-        let progress = Progress { begun: Some(BootTime(1000)), ..Progress::default() };
+        let progress = SettleProgress { begun: Some(BootTime(1000)), ..SettleProgress::default() };
         let pauses =
             [1010, 2600, 61_000].map(|last| progress.pause(BootTime(last), Millis(500), Millis(0)).0);
         assert_eq!(pauses, [50, 200, 500]);

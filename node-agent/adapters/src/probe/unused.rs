@@ -4,7 +4,7 @@
 //! itself. A link in the directory that leads out of it is not followed.
 
 use super::{
-    Sight,
+    ProbeResult,
     mounts::{Mounts, Place},
 };
 use crate::spawn::proc;
@@ -20,13 +20,13 @@ use std::{
 const NAMED: usize = 3;
 
 /// Looks once, on a thread that may wait: there may be thousands of processes.
-pub(super) async fn look(directory: &str) -> Sight {
+pub(super) async fn look(directory: &str) -> ProbeResult {
     let path = PathBuf::from(directory);
     match tokio::task::spawn_blocking(move || suspects(&path)).await {
-        Ok(Ok(suspects)) => judge(directory, &suspects),
+        Ok(Ok(suspects)) => check_suspects(directory, &suspects),
         // Also if it is not there: then another one was meant.
-        Ok(Err(error)) => Sight::Missed(format!("{directory}: {error}")),
-        Err(error) => Sight::Missed(format!("{directory}: the check was interrupted: {error}")),
+        Ok(Err(error)) => ProbeResult::Missed(format!("{directory}: {error}")),
+        Err(error) => ProbeResult::Missed(format!("{directory}: the check was interrupted: {error}")),
     }
 }
 
@@ -96,15 +96,15 @@ fn suspects(directory: &Path) -> io::Result<Vec<Suspect>> {
     Ok(suspects)
 }
 
-fn judge(directory: &str, suspects: &[Suspect]) -> Sight {
+fn check_suspects(directory: &str, suspects: &[Suspect]) -> ProbeResult {
     if suspects.is_empty() {
-        return Sight::Passed(format!("{directory}: no process of this host uses it"));
+        return ProbeResult::Passed(format!("{directory}: no process of this host uses it"));
     }
     let mut told: Vec<String> = suspects.iter().take(NAMED).map(ToString::to_string).collect();
     if suspects.len() > NAMED {
         told.push(format!("and {} more", suspects.len() - NAMED));
     }
-    Sight::Missed(format!("{directory}: {}", told.join(", ")))
+    ProbeResult::Missed(format!("{directory}: {}", told.join(", ")))
 }
 
 /// The directory's names, by mount namespace.
@@ -182,11 +182,11 @@ mod tests {
             program: "java".into(),
             uses: (!uses.is_empty()).then(|| uses.into()),
         };
-        let told = |suspects: &[Suspect]| match judge("/srv", suspects) {
-            Sight::Missed(why) => why,
-            other @ (Sight::Passed(_) | Sight::Never(_)) => panic!("not missed: {other:?}"),
+        let told = |suspects: &[Suspect]| match check_suspects("/srv", suspects) {
+            ProbeResult::Missed(why) => why,
+            other @ (ProbeResult::Passed(_) | ProbeResult::Never(_)) => panic!("not missed: {other:?}"),
         };
-        assert!(matches!(judge("/srv", &[]), Sight::Passed(_)));
+        assert!(matches!(check_suspects("/srv", &[]), ProbeResult::Passed(_)));
         assert_eq!(told(&[java(7, "")]), "/srv: java (pid 7) cannot be inspected");
         let five = [java(1, "/srv/a"), java(2, "/srv/b"), java(3, "/srv"), java(4, "/srv"), java(5, "")];
         let few = "java (pid 1) uses /srv/a, java (pid 2) uses /srv/b, java (pid 3) uses /srv";

@@ -18,7 +18,7 @@ use std::{fs, io, path::Path};
 
 /// What is at the place of a leftover.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
+pub enum FoundLeftover {
     /// Nothing.
     Gone,
     /// What the rollout made.
@@ -33,15 +33,17 @@ pub enum Found {
 const GOING: &str = "lockkeeper-removing";
 
 /// Looks. Blocking: there may be many processes.
-pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
+pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<FoundLeftover, Failure> {
     let directory = Path::new(&step.directory);
     match trusted::entry(directory).and_then(fs::symlink_metadata) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let half = fs::symlink_metadata(mark::hidden(directory, GOING)).is_ok();
-            return Ok(if half { Found::Half } else { Found::Gone });
+            return Ok(if half { FoundLeftover::Half } else { FoundLeftover::Gone });
         }
         Err(error) => return Err(failed("inspecting", directory)(error)),
-        Ok(meta) if !meta.is_dir() => return Ok(Found::Other("it is a link or not a directory".to_owned())),
+        Ok(meta) if !meta.is_dir() => {
+            return Ok(FoundLeftover::Other("it is a link or not a directory".to_owned()));
+        }
         Ok(_) => {}
     }
     let fits = match &step.holds {
@@ -57,7 +59,7 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
         }
     };
     if !fits {
-        return Ok(Found::Other("it is not the directory that Lockkeeper created".to_owned()));
+        return Ok(FoundLeftover::Other("it is not the directory that Lockkeeper created".to_owned()));
     }
     let user = match link_to(directory)? {
         Some(link) => Some(format!("{link} points into it")),
@@ -69,7 +71,7 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
         }
         (user, _) => user,
     };
-    Ok(user.map_or(Found::Whole, Found::Other))
+    Ok(user.map_or(FoundLeftover::Whole, FoundLeftover::Other))
 }
 
 /// A link beside the directory that leads into it: so the release in use is named.
@@ -90,17 +92,17 @@ pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
     let directory = Path::new(&step.directory);
     let (parent, going) = (directory.parent().unwrap_or(Path::new("/")), mark::hidden(directory, GOING));
     let found = look(cluster, step)?;
-    if found == Found::Whole && matches!(step.holds, Leftover::Release { .. }) {
+    if found == FoundLeftover::Whole && matches!(step.holds, Leftover::Release { .. }) {
         retire::bypass(directory).map_err(failed("changing the links that lead through", directory))?;
     }
     match found {
-        Found::Gone | Found::Other(_) => return Ok(()),
-        Found::Half => {}
-        Found::Whole
+        FoundLeftover::Gone | FoundLeftover::Other(_) => return Ok(()),
+        FoundLeftover::Half => {}
+        FoundLeftover::Whole
             if matches!(step.holds, Leftover::Release { .. })
                 && retire::keep_site_files(directory)
                     .map_err(failed("keeping the site's files of", directory))? => {}
-        Found::Whole => {
+        FoundLeftover::Whole => {
             trusted::remove(&going).map_err(failed("removing the leftover", &going))?;
             trusted::rename(directory, &going).map_err(failed("renaming", directory))?;
             sync(parent)?;

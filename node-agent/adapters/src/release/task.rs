@@ -1,11 +1,11 @@
 //! What `step-runner --release` is told to do.
 
-use super::{MigrationFiles, Saves, fail, migration_files::Watch};
+use super::{MigrationFiles, Saves, fail, migration_files::FileWatch};
 use crate::{
     exec::Job,
     spawn::{
         blocking::{replace_process, run},
-        proc::Identity,
+        proc::ProcessIdentity,
     },
 };
 use lockkeeper_core::{
@@ -40,7 +40,7 @@ pub enum Task {
     /// Become the migration command.
     Migrate(Box<Migration>),
     /// Save the files that a migration changes. It is about to be started by this process.
-    Watch(Box<(MigrationFiles, Watch)>, Identity),
+    Watch(Box<(MigrationFiles, FileWatch)>, ProcessIdentity),
     /// Apply the upgrades that the installed release ships for dbconfig-common under this name.
     Dbconfig(Box<Release>, String),
     /// In a trial's sandbox, switch to a release and back.

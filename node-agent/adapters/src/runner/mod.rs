@@ -153,13 +153,13 @@ fn run_unit(spool: Spool, apart: Option<Apart>) -> Result<(), RunnerError> {
         .map_err(|e| RunnerError::Io("starting the runtime", e))?;
     let done = runtime.block_on(async {
         let Some(apart) = &apart else { return unit(spool, None, None).await };
-        let doors = inside::serve(spool.dir(), apart)
+        let forwarders = inside::serve(spool.dir(), apart)
             .await
             .map_err(|e| RunnerError::Io("listening for the database", e))?;
         let services = inside::Services::start(apart)
             .await
             .map_err(|e| RunnerError::Io("starting trial.services", e))?;
-        let examination = apart.examination.as_ref().map(|examination| (examination, &doors));
+        let examination = apart.examination.as_ref().map(|examination| (examination, &forwarders));
         unit(spool, apart.daemon.then_some(&services), examination).await
     });
     starting::nobody_waits(runtime);
@@ -178,7 +178,7 @@ async fn ended(child: &mut Child, beside: Option<&inside::Services>) -> io::Resu
 async fn unit(
     spool: Spool,
     beside: Option<&inside::Services>,
-    examination: Option<(&Examination, &inside::Doors)>,
+    examination: Option<(&Examination, &inside::Forwarders)>,
 ) -> Result<(), RunnerError> {
     let io = |what| move |e| RunnerError::Io(what, e);
     let mut agent = BufReader::new(starting::from_agent().map_err(io("opening standard input"))?);
@@ -226,10 +226,12 @@ async fn unit(
             {
                 end = own_end(how(status));
             }
-            if let (Some((examination, doors)), End::Through(_), false) = (examination, &end, cannot_fail) {
+            if let (Some((examination, forwarders)), End::Through(_), false) =
+                (examination, &end, cannot_fail)
+            {
                 examined.took = Some(clock::boot().since(started));
                 tokio::select! {
-                    () = Box::pin(examination.run(probes, || doors.cut(), &mut examined)) => {}
+                    () = Box::pin(examination.run(probes, || forwarders.cut(), &mut examined)) => {}
                     () = agent_gone(&mut agent, job.on_agent_loss) => end = End::AgentLost,
                     never = tails.follow() => end = never,
                 }

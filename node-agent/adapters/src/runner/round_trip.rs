@@ -8,7 +8,7 @@ use crate::{
         directories::{data, link, stage},
     },
     spawn::{is_in_sandbox, transcript},
-    steps::Settings,
+    steps::HostSettings,
     system::SystemHost,
 };
 use lockkeeper_agent::host::{Failure, Host as _, Postcheck, Precheck, Work};
@@ -39,7 +39,7 @@ impl RoundTrip {
         if !is_in_sandbox() {
             return Err(io::Error::other("a switch can be tried only in a trial's sandbox"));
         }
-        let settings = Settings {
+        let settings = HostSettings {
             data_dir: self.data_dir.clone(),
             member: self.member.clone(),
             program: std::env::current_exe()?,
@@ -100,7 +100,7 @@ impl RoundTrip {
             inputs: [(OLD_PROCESSES.to_owned(), String::new())].into(),
             captured: None,
             grants: [].into(),
-            owes: None,
+            makes_change: None,
             permitted: [].into(),
             held: Vec::new(),
             expected: None,

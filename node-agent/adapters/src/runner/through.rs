@@ -5,7 +5,7 @@ use crate::{
     probe::{
         Surroundings,
         log::Mark,
-        settle::{Finding, Pace, Progress, pursue},
+        settle::{Finding, SettlePace, SettleProgress, pursue},
     },
     spawn::End,
     template::Values,
@@ -37,8 +37,8 @@ pub(super) async fn proven(through: Option<Through>, missing: &mut String) -> En
     let Some(Through { until, marks }) = through else { return std::future::pending().await };
     let (values, databases) = (Values::default(), BTreeMap::new());
     let around = Surroundings { values: &values, databases: &databases, marks: &marks };
-    let pace = Pace { settle: until.settle, interval: until.interval };
-    let mut progress = Progress::default();
+    let pace = SettlePace { settle: until.settle, interval: until.interval };
+    let mut progress = SettleProgress::default();
     loop {
         match pursue(&until.probes, pace, &around, &mut progress).await {
             Finding::Settled(evidence) => return End::Through(evidence),

@@ -2,7 +2,7 @@
 
 use crate::{
     exec::{Job, direct},
-    probe::{self, Sight, Surroundings},
+    probe::{self, ProbeResult, Surroundings},
     spawn::transcript::masked,
     template::Values,
 };
@@ -65,7 +65,7 @@ pub(crate) async fn passes(probes: &[Probe]) -> Option<bool> {
     let (values, databases, marks) = (Values::default(), BTreeMap::new(), BTreeMap::new());
     let around = Surroundings { values: &values, databases: &databases, marks: &marks };
     for probe in probes.iter().filter(|probe| probe.is_repeatable()) {
-        if !matches!(timeout(ROUND_WITHIN, probe::look(probe, &around)).await, Ok(Sight::Passed(_))) {
+        if !matches!(timeout(ROUND_WITHIN, probe::look(probe, &around)).await, Ok(ProbeResult::Passed(_))) {
             return Some(false);
         }
     }
@@ -86,7 +86,10 @@ impl Examination {
             let ran = direct::run(&job).await;
             let printed = ran.iter().map(|ran| format!("== trial.smoke\n{}{}", ran.stdout, ran.stderr));
             found.smoke_output = masked(printed.collect::<String>().as_bytes());
-            if found.smoke.insert(ran.and_then(|ran| ran.without_output().judge("trial.smoke", &[]))).is_err()
+            if found
+                .smoke
+                .insert(ran.and_then(|ran| ran.without_output().check_exit("trial.smoke", &[])))
+                .is_err()
             {
                 return;
             }

@@ -326,12 +326,12 @@ fn run(program: &str, words: &[&str]) -> io::Result<()> {
 }
 
 /// The way to the database, for as long as this is kept.
-pub(crate) struct Doors {
+pub(crate) struct Forwarders {
     listeners: JoinSet<()>,
     is_cut: watch::Sender<bool>,
 }
 
-impl Doors {
+impl Forwarders {
     /// Ends all sessions, and later ones at once. They are still accepted, since a refusal would be blamed on the sandbox.
     pub(crate) fn cut(&self) {
         self.is_cut.send_replace(true);
@@ -339,11 +339,11 @@ impl Doors {
 }
 
 /// Listens where the database's servers would, and takes whoever comes to the relay outside.
-pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
+pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Forwarders> {
     let relay = Apart::socket(dir);
-    let mut doors = Doors { listeners: JoinSet::new(), is_cut: watch::Sender::new(false) };
+    let mut forwarders = Forwarders { listeners: JoinSet::new(), is_cut: watch::Sender::new(false) };
     if apart.online {
-        return Ok(doors);
+        return Ok(forwarders);
     }
     refusals::watch(dir, apart)?;
     let ports: BTreeSet<u16> =
@@ -355,8 +355,8 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
             Err(_) => TcpListener::bind(("0.0.0.0", port)).await?,
         };
         let relay = relay.clone();
-        let is_cut = doors.is_cut.subscribe();
-        doors.listeners.spawn(async move {
+        let is_cut = forwarders.is_cut.subscribe();
+        forwarders.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
                     tokio::spawn(pass(stream, false, relay.clone(), is_cut.clone()));
@@ -369,8 +369,8 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
         let _of_the_live_one = fs::remove_file(socket);
         let (listener, relay) = (UnixListener::bind(socket)?, relay.clone());
         fs::set_permissions(socket, std::os::unix::fs::PermissionsExt::from_mode(0o777))?;
-        let is_cut = doors.is_cut.subscribe();
-        doors.listeners.spawn(async move {
+        let is_cut = forwarders.is_cut.subscribe();
+        forwarders.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
                     tokio::spawn(pass(stream, true, relay.clone(), is_cut.clone()));
@@ -378,7 +378,7 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
             }
         });
     }
-    Ok(doors)
+    Ok(forwarders)
 }
 
 /// Whoever arrived; after a failure, such as too many open files, the next one is awaited a little later.

@@ -8,7 +8,7 @@ use crate::{
     exec::{Job, direct},
     service_state::ServiceState,
     spawn::proc,
-    steps::{Settings, engines::serving_path},
+    steps::{HostSettings, engines::serving_path},
     systemd,
     template::Values,
     windows::application,
@@ -32,7 +32,7 @@ const TICKS: u64 = 100;
 #[derive(Debug, Clone)]
 pub struct Beside {
     /// This host.
-    pub settings: Settings,
+    pub settings: HostSettings,
     /// How it is worked.
     pub action: ServiceAction,
     /// The cluster's databases, whose places commands may name.
@@ -65,7 +65,7 @@ impl Beside {
             ServiceSpec::Command { stop, .. } => {
                 let stop = self.filled(stop)?;
                 let result = direct::run(&Job::of_site(&stop, Vec::new())).await?;
-                result.judge_all(&wording::command(&stop.argv), &stop).map(drop)
+                result.check_result(&wording::command(&stop.argv), &stop).map(drop)
             }
             ServiceSpec::Windows(service) => application::stop(service).await,
             ServiceSpec::Compose { project, wait } => {
@@ -129,8 +129,8 @@ pub(super) mod tests {
     }
 
     /// A host whose agent keeps its data in `home`.
-    pub fn settings(home: &Path, member: &MemberName) -> Settings {
-        Settings {
+    pub fn settings(home: &Path, member: &MemberName) -> HostSettings {
+        HostSettings {
             data_dir: home.to_owned(),
             member: member.clone(),
             program: "/nonexistent".into(),

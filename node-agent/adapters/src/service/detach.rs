@@ -10,7 +10,7 @@ mod system;
 pub use system::start;
 pub(crate) use system::{become_application, detach};
 
-use crate::{probe::log::Mark, spawn::proc::Identity};
+use crate::{probe::log::Mark, spawn::proc::ProcessIdentity};
 use lockkeeper_core::ids::Digest;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
@@ -20,7 +20,7 @@ pub const SERVICE_MARK: &str = "LOCKKEEPER_SERVICE";
 
 /// What is started. Not `Debug`: its environment may hold a secret.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Application {
+pub struct DetachedApplication {
     /// Program and arguments, filled.
     pub argv: Vec<String>,
     /// Run `argv[0]` by `sh -c`.
@@ -54,11 +54,11 @@ pub struct About {
 
 /// The record of an application's last start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct StartRecord {
     /// Form of this file; 1.
     pub form: u32,
     /// Its leader.
-    pub leader: Identity,
+    pub leader: ProcessIdentity,
     /// Value of [`SERVICE_MARK`].
     pub mark: String,
     /// When, by the wall clock, unix milliseconds.

@@ -3,7 +3,7 @@
 //! The record holds process id, start time and boot id, and is written by the process that becomes the application, so
 //! it is right after any crash of the agent. An application that somebody else started is seen, but never touched.
 
-use super::detach::{self, About, Application, Record, SERVICE_MARK};
+use super::detach::{self, About, DetachedApplication, SERVICE_MARK, StartRecord};
 use crate::{
     code::HostCode,
     exec::{Job, account},
@@ -59,7 +59,7 @@ impl ProcessService {
     }
 
     /// The record of the last start.
-    pub fn record(&self) -> Result<Option<Record>, SpoolError> {
+    pub fn record(&self) -> Result<Option<StartRecord>, SpoolError> {
         read_json(&self.record)
     }
 
@@ -88,7 +88,7 @@ impl ProcessService {
                 return ServiceState::Partly { evidence };
             }
         }
-        match command.map_or(Ok(Vec::new()), strangers) {
+        match command.map_or(Ok(Vec::new()), matching_processes) {
             Err(error) => unknown(HostCode::ServiceUnknown, format!("reading /proc: {error}")),
             Ok(pids) if !pids.is_empty() => unknown(
                 HostCode::ServiceState,
@@ -116,7 +116,7 @@ impl ProcessService {
             HostCode::ServiceNotStarted.failure(format!("{}: {error}", wording::command(&start.written.argv)))
         };
         let Job { argv, shell, env, dir, .. } = job.map_err(not_started)?;
-        let application = Application {
+        let application = DetachedApplication {
             argv,
             shell,
             env,
@@ -150,7 +150,7 @@ pub fn digest(command: &CommandSpec) -> Digest {
     Digest::of(format!("{parts:?}").as_bytes())
 }
 
-fn family(record: &Record) -> Family {
+fn family(record: &StartRecord) -> Family {
     Family {
         leader: record.leader.clone(),
         mark: (SERVICE_MARK.to_owned(), record.mark.clone()),
@@ -159,7 +159,7 @@ fn family(record: &Record) -> Family {
 }
 
 /// Processes whose argument vector ends like the command's (an interpreter may stand before it).
-fn strangers(command: &CommandSpec) -> std::io::Result<Vec<u32>> {
+fn matching_processes(command: &CommandSpec) -> std::io::Result<Vec<u32>> {
     if command.argv.is_empty() || command.shell {
         return Ok(Vec::new());
     }

@@ -5,7 +5,7 @@ use crate::{
     probe::{
         Surroundings,
         log::Mark,
-        settle::{Finding, Pace, Progress, pursue},
+        settle::{Finding, SettlePace, SettleProgress, pursue},
     },
     spawn::spool::read_optional,
     steps::{Steps, attempt::logs, unverified::unverified},
@@ -25,7 +25,7 @@ impl Steps {
         if step.by_hand.is_empty() {
             return ready;
         }
-        match self.one_round(work, &step.probes, &BTreeMap::new(), &mut Progress::default()).await {
+        match self.one_round(work, &step.probes, &BTreeMap::new(), &mut SettleProgress::default()).await {
             Finding::Settled(_) => ready,
             Finding::Never(failure) => Precheck::Refused(failure),
             Finding::NotYet(why) => Precheck::Blocked(Blocked {
@@ -72,7 +72,7 @@ impl Steps {
         let around = Surroundings { values: &values, databases: &databases, marks: &marks };
         let mut progress = self.take_progress(&attempt.name);
         let settle = if work.inputs.contains_key(SETTLES_LATER) { Millis(0) } else { step.settle };
-        let pace = Pace { settle, interval: step.interval };
+        let pace = SettlePace { settle, interval: step.interval };
         let finding = pursue(&first_start.asked(&step.probes), pace, &around, &mut progress).await;
         let passed = matches!(finding, Finding::Settled(_)).then_some(step.probes.as_slice());
         if matches!(first_start, super::stay::FirstStart::Gone)

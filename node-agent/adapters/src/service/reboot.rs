@@ -17,7 +17,7 @@ const BEFORE: &str = "boot.json";
 const FIRST_HEARTBEATS: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Process 1 differs after every boot, also of a container.
-fn boot() -> Result<proc::Identity, Failure> {
+fn boot() -> Result<proc::ProcessIdentity, Failure> {
     proc::identity(1).map_err(|error| {
         HostCode::ServiceUnknown.failure(format!("cannot tell when this host booted: {error}"))
     })
@@ -26,7 +26,9 @@ fn boot() -> Result<proc::Identity, Failure> {
 impl Steps {
     pub(crate) async fn look_rebooted(&self, work: &Work) -> Result<Precheck, Failure> {
         let now = boot()?;
-        if read_json(&self.attempt(work).file(BEFORE))?.is_none_or(|before: proc::Identity| before == now) {
+        if read_json(&self.attempt(work).file(BEFORE))?
+            .is_none_or(|before: proc::ProcessIdentity| before == now)
+        {
             return Ok(Precheck::Ready { captured: String::new() });
         }
         self.note_rebooted(work)?;
@@ -38,6 +40,6 @@ impl Steps {
         write_json(&self.attempt(work).file(BEFORE), &boot()?)?;
         let result = direct::run(&Job::of_site(command, Vec::new())).await?;
         // The shutdown may end the command that asked for it.
-        if matches!(result.end, End::Signalled(_)) { Ok(()) } else { result.judge(&what(command), &[]) }
+        if matches!(result.end, End::Signalled(_)) { Ok(()) } else { result.check_exit(&what(command), &[]) }
     }
 }

@@ -5,7 +5,7 @@ use super::beside::Beside;
 use crate::{
     probe::{
         Surroundings,
-        settle::{Finding, Pace, Progress, pursue},
+        settle::{Finding, SettlePace, SettleProgress, pursue},
     },
     service_state::ServiceState,
     steps::Steps,
@@ -81,8 +81,8 @@ pub(super) async fn answer(ready: &[Probe], beside: &Beside) -> Result<String, S
     let (values, databases, marks) = (beside.values(), BTreeMap::new(), BTreeMap::new());
     let around = Surroundings { values: &values, databases: &databases, marks: &marks };
     let probes: Vec<Probe> = ready.iter().cloned().map(briefly).collect();
-    let pace = Pace { settle: Millis(0), interval: Millis(500) };
-    let (mut progress, mut missing) = (Progress::default(), String::new());
+    let pace = SettlePace { settle: Millis(0), interval: Millis(500) };
+    let (mut progress, mut missing) = (SettleProgress::default(), String::new());
     for _ in 0..TRIES {
         match pursue(&probes, pace, &around, &mut progress).await {
             // The first line tells how long it held.

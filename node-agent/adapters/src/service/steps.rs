@@ -37,7 +37,7 @@ impl Steps {
     /// The verdict on a start or stop command's end. Its exit status is not the application's state: a script may complain of a
     /// stop that worked, and `systemctl` may still wait for an application that takes its time. So what a look finds counts too, and
     /// the step's own deadline is the limit.
-    pub(crate) async fn judge_service(
+    pub(crate) async fn check_service_result(
         &self,
         work: &Work,
         action: &ServiceAction,
@@ -163,7 +163,7 @@ impl Steps {
                 if untouched && matches!(result.end, End::NotStarted(_)) {
                     self.note_left(work, &action.service)?;
                 }
-                Ok((others + &self.judge_service(work, action, &result).await?).trim_end().to_owned())
+                Ok((others + &self.check_service_result(work, action, &result).await?).trim_end().to_owned())
             }
             ServiceSpec::Systemd { units, wait, .. } => {
                 self.settings.units(units.clone(), *wait, Some(work.rollout)).stop().await
@@ -342,7 +342,7 @@ impl Steps {
                 // Its output goes to files: what it leaves in the background may go on writing there.
                 let job = Job::of_site(&self.filled(work, start)?, Vec::new()).spooling();
                 let result = self.units.run(&attempt.name, job, started).await?;
-                return self.judge_service(work, action, &result).await;
+                return self.check_service_result(work, action, &result).await;
             }
             ServiceSpec::Systemd { units, wait, log } => {
                 self.mark_log(log)?;

@@ -2,7 +2,7 @@
 
 use crate::{
     service_state::ServiceState,
-    steps::{Settings, Steps},
+    steps::{HostSettings, Steps},
     systemd::{self, Units},
 };
 use lockkeeper_agent::host::{Failure, Work};
@@ -13,7 +13,7 @@ use lockkeeper_core::{
     time::Millis,
 };
 
-impl Settings {
+impl HostSettings {
     pub(super) fn units(&self, names: Vec<String>, wait: Millis, rollout: Option<RolloutId>) -> Units {
         Units { names, wait, record: self.of_service("units.json"), rollout }
     }

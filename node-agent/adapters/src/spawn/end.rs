@@ -2,7 +2,7 @@
 
 use super::{
     GONE_LIMIT, POLL,
-    proc::{self, Identity, Process},
+    proc::{self, Process, ProcessIdentity},
 };
 #[cfg(unix)]
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -46,7 +46,7 @@ pub enum EndError {
 #[derive(Debug, Clone)]
 pub struct Family {
     /// The process that led them.
-    pub leader: Identity,
+    pub leader: ProcessIdentity,
     /// Environment variable and value that all of them inherited.
     pub mark: (String, String),
     /// Left alone: the runner that does the ending.
@@ -70,7 +70,7 @@ pub(crate) fn send(seen: &Process, signal: Signal) {
 }
 
 /// SIGTERM, `grace`, SIGKILL for one process alone. The caller reads back whether it is gone.
-pub async fn end_one(process: &Identity, grace: Duration) {
+pub async fn end_one(process: &ProcessIdentity, grace: Duration) {
     let living = || proc::process(process.pid).filter(|_| process.lives());
     living().iter().for_each(|seen| send(seen, Signal::TERM));
     let end = Instant::now() + grace;

@@ -24,7 +24,7 @@ pub use windows::{all, argv, directory, kill, process};
 
 /// Which process was meant, for good: a reused pid has another start time, another boot another boot id.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Identity {
+pub struct ProcessIdentity {
     /// Process id.
     pub pid: u32,
     /// As [`Process::started`].
@@ -33,7 +33,7 @@ pub struct Identity {
     pub boot: String,
 }
 
-impl From<&Unit> for Identity {
+impl From<&Unit> for ProcessIdentity {
     fn from(unit: &Unit) -> Self {
         Self { pid: unit.pid, started: unit.started, boot: unit.boot.clone() }
     }
@@ -53,13 +53,13 @@ pub fn all() -> io::Result<Vec<Process>> {
 }
 
 /// The identity of a process that is there now.
-pub fn identity(pid: u32) -> io::Result<Identity> {
+pub fn identity(pid: u32) -> io::Result<ProcessIdentity> {
     #[cfg(unix)]
     let process = parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat"))?);
     #[cfg(windows)]
     let process = process(pid);
     let process = process.ok_or_else(|| io::Error::other(format!("process {pid} cannot be inspected")))?;
-    Ok(Identity { pid, started: process.started, boot: boot_id()? })
+    Ok(ProcessIdentity { pid, started: process.started, boot: boot_id()? })
 }
 
 #[cfg(unix)]
@@ -139,7 +139,7 @@ pub(super) fn writing_to(pipes: &[PathBuf]) -> Vec<Process> {
     all().unwrap_or_default().into_iter().filter(writes).collect()
 }
 
-impl Identity {
+impl ProcessIdentity {
     /// Whether this very process lives.
     pub fn lives(&self) -> bool {
         boot_id().is_ok_and(|boot| boot == self.boot)
@@ -199,7 +199,7 @@ mod tests {
     fn this_process_lives_and_another_start_time_does_not() {
         let me = identity(std::process::id()).unwrap();
         assert!(me.lives());
-        assert!(!Identity { started: me.started + 1, ..me.clone() }.lives());
-        assert!(!Identity { boot: "another".into(), ..me }.lives());
+        assert!(!ProcessIdentity { started: me.started + 1, ..me.clone() }.lives());
+        assert!(!ProcessIdentity { boot: "another".into(), ..me }.lives());
     }
 }

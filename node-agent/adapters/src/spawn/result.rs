@@ -52,7 +52,7 @@ pub struct RunResult {
 
 impl RunResult {
     /// Success by the given exit codes, or the failure with its code and the end of what it said.
-    pub fn judge(&self, what: &str, success: &[i32]) -> Result<(), Failure> {
+    pub fn check_exit(&self, what: &str, success: &[i32]) -> Result<(), Failure> {
         let mut failure = match &self.end {
             End::Exited(0) if success.is_empty() => return Ok(()),
             End::Exited(code) if success.contains(code) => return Ok(()),
@@ -86,8 +86,8 @@ impl RunResult {
         code.failure(format!("{what} {how}"))
     }
 
-    /// [`RunResult::judge`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
-    pub fn judge_all(&self, what: &str, command: &CommandSpec) -> Result<String, Failure> {
+    /// [`RunResult::check_exit`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
+    pub fn check_result(&self, what: &str, command: &CommandSpec) -> Result<String, Failure> {
         if let End::Exited(status) = &self.end {
             // Linux gets the last 8 bits of a code, Windows all of it.
             let arrives = |code: i32| if cfg!(windows) { code } else { code % 256 };
@@ -102,7 +102,7 @@ impl RunResult {
                 return Err(HostCode::Busy.failure(text).with_output(self.errors()));
             }
         }
-        self.judge(what, &command.success).map(|()| String::new())
+        self.check_exit(what, &command.success).map(|()| String::new())
     }
 
     /// For a trial, whose report has the error lines already.

@@ -3,7 +3,7 @@
 //! The directory is made with `mkdir`, which fails if it is there; `started` and `result.json` arrive whole, by link and
 //! by rename. Whoever makes `started` first wins for good: a runner, or an agent that declares that nothing will run.
 
-use super::{FORM, RunResult, proc::Identity};
+use super::{FORM, RunResult, proc::ProcessIdentity};
 use lockkeeper_platform::fs::{self as platform, DirBuilderExt as _, OpenOptionsExt as _, sync_directory};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -43,7 +43,7 @@ pub enum SpoolError {
 #[serde(rename_all = "kebab-case")]
 pub enum Claim {
     /// This runner runs it.
-    Runner(Identity),
+    Runner(ProcessIdentity),
     /// Nothing ran and nothing ever will: an agent found the directory without a runner.
     Void,
 }
@@ -223,7 +223,7 @@ mod tests {
         assert!(!spool.create().unwrap());
         assert_eq!(spool.claimed().unwrap(), None);
         assert!(spool.claim(&Claim::Void).unwrap());
-        let late = Claim::Runner(Identity { pid: 1, started: 1, boot: "b".into() });
+        let late = Claim::Runner(ProcessIdentity { pid: 1, started: 1, boot: "b".into() });
         assert!(!spool.claim(&late).unwrap());
         assert_eq!(spool.claimed().unwrap(), Some(Claim::Void));
     }

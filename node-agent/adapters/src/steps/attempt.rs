@@ -27,7 +27,7 @@ pub struct AttemptDir {
 
 /// What an effect leaves for the proof that follows it, perhaps in another life of the agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
+pub struct EffectNote {
     /// What happened on the way, for people; empty: nothing worth telling.
     pub text: String,
     /// When the real action began, wall clock, unix milliseconds.
@@ -91,7 +91,7 @@ impl AttemptDir {
     }
 
     /// The note, if the effect came to its end.
-    pub fn note(&self) -> Result<Option<Note>, SpoolError> {
+    pub fn note(&self) -> Result<Option<EffectNote>, SpoolError> {
         read_json(&self.file("note.json"))
     }
 
@@ -99,7 +99,7 @@ impl AttemptDir {
     pub async fn noting(&self, effect: impl Future<Output = Result<String, Failure>>) -> Result<(), Failure> {
         let began_ms = clock::wall_ms();
         let text = effect.await?;
-        write_json(&self.file("note.json"), &Note { text, began_ms, ended_ms: clock::wall_ms() })?;
+        write_json(&self.file("note.json"), &EffectNote { text, began_ms, ended_ms: clock::wall_ms() })?;
         Ok(())
     }
 
@@ -127,7 +127,7 @@ impl AttemptDir {
 
     /// A proof with what the note adds.
     pub fn done(&self, evidence: String) -> Result<Done, SpoolError> {
-        let Some(note) = read_optional::<Note>(&self.file("note.json"))? else {
+        let Some(note) = read_optional::<EffectNote>(&self.file("note.json"))? else {
             return Ok(Done { evidence, ..Done::default() });
         };
         let evidence = if note.text.is_empty() { evidence } else { format!("{}\n{evidence}", note.text) };

@@ -1,6 +1,6 @@
 //! Databases by name for one piece of work, and what their adapters need of this host.
 
-use super::Settings;
+use super::HostSettings;
 use crate::{
     HostCode,
     database_means::{HostPrograms, database_means},
@@ -74,7 +74,7 @@ pub(crate) struct Engines {
 pub(crate) type Alone = tokio::sync::Mutex<()>;
 
 impl Engines {
-    pub(crate) fn new(settings: &Settings) -> Self {
+    pub(crate) fn new(settings: &HostSettings) -> Self {
         let means = database_means(settings.data_dir.clone(), settings.database_programs.clone());
         Self { means, trials: Arc::default() }
     }

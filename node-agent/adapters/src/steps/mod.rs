@@ -11,13 +11,13 @@ pub(crate) mod setting;
 mod twin;
 pub(crate) mod unverified;
 
-pub use attempt::{AttemptDir, Note};
+pub use attempt::{AttemptDir, EffectNote};
 pub use peers::Question;
 pub use run::BY_HAND_VARIABLE;
 
 use crate::{
-    exec::unit::{Known, Units},
-    probe::settle::Progress,
+    exec::unit::{UnitFacts, Units},
+    probe::settle::SettleProgress,
     template::Values,
 };
 use engines::Engines;
@@ -34,7 +34,7 @@ use std::{
 
 /// What a host must know of itself.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct HostSettings {
     /// The agent's data directory; `spool/`, `services/` and `grants/` below it are this crate's.
     pub data_dir: PathBuf,
     /// The member whose host this is.
@@ -47,7 +47,7 @@ pub struct Settings {
     pub isolation: Rules,
 }
 
-impl Settings {
+impl HostSettings {
     /// A file about the member's service that outlives every attempt.
     pub(crate) fn of_service(&self, name: &str) -> PathBuf {
         self.data_dir.join("services").join(self.member.as_str()).join(name)
@@ -56,18 +56,18 @@ impl Settings {
 
 /// Checks and carries out steps on this host.
 pub(crate) struct Steps {
-    pub settings: Settings,
+    pub settings: HostSettings,
     pub units: Units,
     pub engines: Engines,
     pub peers: peers::Peers,
     /// How far the proofs of running attempts are. Lost with the agent, and then begun anew: that is only slower.
-    proofs: Mutex<BTreeMap<String, Progress>>,
+    proofs: Mutex<BTreeMap<String, SettleProgress>>,
     /// Held by the step that marks the ledgers first; see [`Steps::mark_effect`].
     marking: tokio::sync::Mutex<()>,
 }
 
 impl Steps {
-    pub(crate) fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: HostSettings) -> Self {
         crate::exec::launch::like_service::use_program(&settings.program);
         let units = Units::new(&settings.program, settings.data_dir.join("spool"));
         Self {
@@ -84,11 +84,11 @@ impl Steps {
         AttemptDir::new(&self.settings.data_dir.join("spool"), work)
     }
 
-    pub(crate) fn take_progress(&self, name: &str) -> Progress {
+    pub(crate) fn take_progress(&self, name: &str) -> SettleProgress {
         self.proofs.lock().unwrap_or_else(PoisonError::into_inner).remove(name).unwrap_or_default()
     }
 
-    pub(crate) fn put_progress(&self, name: &str, progress: Progress) {
+    pub(crate) fn put_progress(&self, name: &str, progress: SettleProgress) {
         self.proofs.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), progress);
     }
 
@@ -113,8 +113,8 @@ impl Steps {
     /// What an earlier life of this attempt began.
     pub(crate) fn unit_of(&self, work: &Work) -> Result<Option<Precheck>, Failure> {
         Ok(match self.units.known(&self.attempt(work).name)? {
-            Known::Begun(unit) => Some(Precheck::Running(unit)),
-            Known::Nothing => None,
+            UnitFacts::Begun(unit) => Some(Precheck::Running(unit)),
+            UnitFacts::Nothing => None,
         })
     }
 }

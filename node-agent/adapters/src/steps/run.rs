@@ -6,7 +6,7 @@ use crate::{
     exec::Job,
     probe::{
         Surroundings,
-        settle::{Finding, Pace, Progress, pursue},
+        settle::{Finding, SettlePace, SettleProgress, pursue},
     },
     spawn::RunResult,
 };
@@ -36,7 +36,7 @@ impl Steps {
             return Ok(running);
         }
         // One round: what is there already holds by itself. Logs have no mark yet and so prove nothing here.
-        let seen = self.one_round(work, &step.done, &BTreeMap::new(), &mut Progress::default()).await;
+        let seen = self.one_round(work, &step.done, &BTreeMap::new(), &mut SettleProgress::default()).await;
         Ok(match seen {
             Finding::Settled(evidence) => Precheck::AlreadyDone(Done { evidence, ..Done::default() }),
             // Running it would only look once more. Whatever is in the way, a person has to see to it.
@@ -54,7 +54,7 @@ impl Steps {
         work: &Work,
         probes: &[Probe],
         marks: &BTreeMap<String, crate::probe::log::Mark>,
-        progress: &mut Progress,
+        progress: &mut SettleProgress,
     ) -> Finding {
         let databases = match self.engines.all(&work.targets) {
             Ok(databases) => databases,
@@ -62,7 +62,7 @@ impl Steps {
         };
         let values = self.values(work);
         let around = Surroundings { values: &values, databases: &databases, marks };
-        pursue(probes, Pace { settle: Millis(0), interval: INTERVAL }, &around, progress).await
+        pursue(probes, SettlePace { settle: Millis(0), interval: INTERVAL }, &around, progress).await
     }
 
     pub(crate) async fn run_command(
@@ -92,7 +92,7 @@ impl Steps {
         command: &CommandSpec,
         result: &RunResult,
     ) -> Result<String, Failure> {
-        let told = result.judge_all(&what(command), command);
+        let told = result.check_result(&what(command), command);
         if told.as_ref().is_err_and(|failure| failure.code == BUSY) {
             self.units.forget(&self.attempt(work).name)?;
         }
@@ -111,7 +111,7 @@ impl Steps {
             });
         }
         let marks = attempt.marks()?;
-        Ok(match self.one_round(work, &step.done, &marks, &mut Progress::default()).await {
+        Ok(match self.one_round(work, &step.done, &marks, &mut SettleProgress::default()).await {
             Finding::Settled(evidence) => Postcheck::Proven(attempt.done(evidence)?),
             Finding::NotYet(why) => Postcheck::NotYet(why),
             Finding::Never(failure) => Postcheck::Refuted(failure),

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     HostCode,
-    exec::{Job, direct, unit::Known},
+    exec::{Job, direct, unit::UnitFacts},
     template::Values,
     windows::application,
 };
@@ -68,7 +68,7 @@ pub(crate) async fn printed(
     read: &CommandSpec,
 ) -> Result<String, Failure> {
     let result = direct::run(&Job::of_site(&values.command(read)?, values.secrets())).await?;
-    result.judge(&what(read), &read.success)?;
+    result.check_exit(&what(read), &read.success)?;
     let (value, missing) = if application::asks_start_type(&read.argv) {
         // It is written in one word and told in ten lines.
         (application::start_type(&result.stdout).unwrap_or_default(), "reported no start type")
@@ -179,7 +179,7 @@ impl Steps {
         let spool = std::fs::read_dir(self.settings.data_dir.join("spool"));
         let mut names =
             spool.into_iter().flatten().flatten().map(|e| e.file_name().to_string_lossy().into_owned());
-        names.any(|name| now.follows(&name) && matches!(self.units.known(&name), Ok(Known::Begun(_))))
+        names.any(|name| now.follows(&name) && matches!(self.units.known(&name), Ok(UnitFacts::Begun(_))))
     }
 
     pub(crate) async fn write_setting(

@@ -37,7 +37,7 @@ fn duty(engines: &Engines, work: &Work) -> Result<Duty, Failure> {
     let marked = || match database {
         Some(name) => engines.during(work, name).map(|adapter| vec![adapter]),
         None => {
-            let worked = work.targets.databases.iter().filter(|(_, spec)| works_ledger(work, spec));
+            let worked = work.targets.databases.iter().filter(|(_, spec)| manages_fencing_table(work, spec));
             worked.map(|(name, _)| engines.during(work, name)).collect()
         }
     };
@@ -50,7 +50,7 @@ fn duty(engines: &Engines, work: &Work) -> Result<Duty, Failure> {
 }
 
 /// Whether this host may work the ledger beside a database: it may be its executor, and there is a login for it.
-fn works_ledger(work: &Work, spec: &DatabaseSpec) -> bool {
+fn manages_fencing_table(work: &Work, spec: &DatabaseSpec) -> bool {
     let login = !spec.engine.has_server() || spec.admin.is_some();
     login && (spec.executors.is_empty() || spec.executors.contains(&work.me))
 }

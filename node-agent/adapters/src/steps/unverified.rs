@@ -28,7 +28,7 @@ const TEMPORARY: &[HostCode] = &[
 pub(crate) fn unverified(failure: Failure) -> Postcheck {
     let is_temporary = match DatabaseCode::ALL.iter().find(|code| code.as_str() == failure.code) {
         // Another session holds a lock.
-        Some(DatabaseCode::Ledger) => true,
+        Some(DatabaseCode::FencingTable) => true,
         Some(code) => {
             code.remedy().is_some() || matches!(code.refuse("").into_postcheck(), Postcheck::NotYet(_))
         }

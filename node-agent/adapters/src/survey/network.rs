@@ -2,11 +2,11 @@
 
 use crate::{
     balancer::sockets,
-    http::{self, Ask},
+    http::{self, HttpRequest},
     spawn::{Tool, census::Running},
 };
 use futures::future::join_all;
-use lockkeeper_discover::{HeldSocket, Request, SocketRole, Subject, Survey};
+use lockkeeper_discover::{HealthRequest, HeldSocket, SocketRole, Subject, Survey};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -86,15 +86,15 @@ pub async fn resolve(names: BTreeSet<String>) -> Survey {
 }
 
 /// Makes the requests in turn. After one that gets no response, the others to its port are left out.
-pub async fn probe(requests: &[Request]) -> Survey {
+pub async fn probe(requests: &[HealthRequest]) -> Survey {
     let (mut survey, mut silent) = (Survey::default(), BTreeSet::new());
-    for Request { url, host, socket } in requests {
+    for HealthRequest { url, host, socket } in requests {
         let Some(parsed) = http::parse(url).filter(|parsed| !silent.contains(parsed.authority())) else {
             continue;
         };
         let headers = Vec::from_iter((!host.is_empty()).then_some(("Host", host.as_str())));
         let socket = (!socket.is_empty()).then_some(socket.as_str());
-        let ask = Ask { headers: &headers, socket, start_only: true, ..Ask::default() };
+        let ask = HttpRequest { headers: &headers, socket, start_only: true, ..HttpRequest::default() };
         let answer = timeout(RESPOND_WITHIN, http::exchange(&parsed, ask)).await;
         let answer =
             answer.unwrap_or_else(|_| Err(format!("no response within {} s", RESPOND_WITHIN.as_secs())));
@@ -138,7 +138,7 @@ mod tests {
     async fn a_server_that_does_not_respond_is_unknown_and_is_asked_once() {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join("nobody").display().to_string();
-        let request = |path| Request {
+        let request = |path| HealthRequest {
             url: format!("http://localhost/{path}"),
             host: String::new(),
             socket: socket.clone(),

@@ -11,7 +11,7 @@ use crate::{
     systemd::inventory,
 };
 use lockkeeper_core::compose::service_at;
-use lockkeeper_discover::{ApplicationLogin, DatabaseAnswers, Questions, Session, Subject, Survey};
+use lockkeeper_discover::{ApplicationLogin, ClientSession, DatabaseAnswers, Questions, Subject, Survey};
 use lockkeeper_setup::Family;
 
 const READ_ONLY: &str = "-c default_transaction_read_only=on";
@@ -147,7 +147,7 @@ impl Administrator {
         let session = |row: &String| {
             let [client, user, database] =
                 Vec::from_iter(row.split('\t').map(str::to_owned)).try_into().ok()?;
-            Some(Session { client, user, database })
+            Some(ClientSession { client, user, database })
         };
         let mut survey = Survey::default();
         if let Some(rows) =

@@ -15,7 +15,7 @@ use crate::{
     migration::pooler,
     release::steps::{directories, install},
     service::pages,
-    steps::{Settings, Steps, attempt, copy, looked, proven, setting},
+    steps::{HostSettings, Steps, attempt, copy, looked, proven, setting},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{
@@ -37,12 +37,12 @@ pub struct SystemHost {
 
 impl SystemHost {
     /// Removes the rests of very old attempts from the spool, and touches nothing else until it is asked.
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: HostSettings) -> Self {
         attempt::prune(&settings.data_dir.join("spool"));
         Self::with_trials_in(&settings.data_dir.clone(), settings)
     }
 
-    pub(crate) fn with_trials_in(trials: &Path, settings: Settings) -> Self {
+    pub(crate) fn with_trials_in(trials: &Path, settings: HostSettings) -> Self {
         let steps = Arc::new(Steps::new(settings));
         Self { inspector: Inspector::new(steps.clone(), trials), steps }
     }
@@ -115,7 +115,7 @@ impl Host for SystemHost {
             Action::StopService(action) => looked(host.look_stopped(work, action).await),
             Action::StartService(action) => looked(host.look_started(work, action).await),
             Action::Prove(step) => host.look_for_proof(work, step).await,
-            Action::JudgeSchema(_) => Precheck::Ready { captured: String::new() },
+            Action::CheckSchema(_) => Precheck::Ready { captured: String::new() },
             Action::CopyFiles(step) => looked(copy::look(step).await),
             Action::CleanUp(step) => looked(host.look_removed(work, step).await),
             Action::Run(step) => looked(host.look_run(work, step).await),
@@ -123,11 +123,11 @@ impl Host for SystemHost {
             Action::ProveNoWriters(step)
             | Action::Backup(step)
             | Action::ProveBackup(step)
-            | Action::ShutDoor(step)
-            | Action::MintCredential(step)
-            | Action::AdmitHolder(step)
+            | Action::LockOut(step)
+            | Action::CreateLogin(step)
+            | Action::AdmitMigration(step)
             | Action::CloseGrant(step)
-            | Action::OpenDoor(step)
+            | Action::Unlock(step)
             | Action::RestoreDatabase(step) => match host.engines.during(work, &step.database) {
                 Ok(adapter) => {
                     let seen = host.precheck_together(work, adapter.precheck(work).await).await;
@@ -188,7 +188,7 @@ impl Host for SystemHost {
             }
             Action::Prove(step) => host.begin_proof(work, &step.probes),
             // All of it is the look afterwards.
-            Action::JudgeSchema(_) => Ok(()),
+            Action::CheckSchema(_) => Ok(()),
             Action::CopyFiles(step) => attempt.noting(copy::copy(step)).await,
             Action::CleanUp(step) => attempt.noting(host.remove(work, step)).await,
             Action::Run(step) => host.run_command(work, step, started).await,
@@ -196,11 +196,11 @@ impl Host for SystemHost {
             Action::ProveNoWriters(step)
             | Action::Backup(step)
             | Action::ProveBackup(step)
-            | Action::ShutDoor(step)
-            | Action::MintCredential(step)
-            | Action::AdmitHolder(step)
+            | Action::LockOut(step)
+            | Action::CreateLogin(step)
+            | Action::AdmitMigration(step)
             | Action::CloseGrant(step)
-            | Action::OpenDoor(step)
+            | Action::Unlock(step)
             | Action::RestoreDatabase(step) => {
                 pooler::reset(work).await?;
                 host.perform_together(work, &step.database).await
@@ -223,7 +223,7 @@ impl Host for SystemHost {
             .noting(async {
                 match &work.action {
                     Action::StartService(action) | Action::StopService(action) => {
-                        host.judge_service(work, action, &result).await
+                        host.check_service_result(work, action, &result).await
                     }
                     Action::ChangeSetting(step) | Action::RestoreSetting(step) => {
                         host.ended(work, &step.write, &result)
@@ -297,7 +297,7 @@ impl Host for SystemHost {
             Action::StopService(action) => proven(host.prove_stopped(work, action).await),
             Action::StartService(action) => proven(host.prove_started(work, action).await),
             Action::Prove(step) => host.prove(work, step).await,
-            Action::JudgeSchema(step) => host.judge_schema(work, step).await,
+            Action::CheckSchema(step) => host.check_schema(work, step).await,
             Action::CopyFiles(step) => proven(host.prove_copied(work, step).await),
             Action::CleanUp(step) => proven(host.prove_removed(work, step).await),
             Action::Run(step) => proven(host.prove_run(work, step).await),
@@ -311,11 +311,11 @@ impl Host for SystemHost {
             Action::ProveNoWriters(step)
             | Action::Backup(step)
             | Action::ProveBackup(step)
-            | Action::ShutDoor(step)
-            | Action::MintCredential(step)
-            | Action::AdmitHolder(step)
+            | Action::LockOut(step)
+            | Action::CreateLogin(step)
+            | Action::AdmitMigration(step)
             | Action::CloseGrant(step)
-            | Action::OpenDoor(step)
+            | Action::Unlock(step)
             | Action::RestoreDatabase(step) => match host.engines.during(work, &step.database) {
                 Ok(adapter) => {
                     let seen = host.postcheck_together(work, adapter.postcheck(work).await).await;

@@ -171,7 +171,7 @@ mod tests {
             step: StepId(1),
             attempt: Attempt(1),
             token: Token::default(),
-            action: Action::ShutDoor(DatabaseAction { database, set: "s".to_owned() }),
+            action: Action::LockOut(DatabaseAction { database, set: "s".to_owned() }),
             targets: Arc::new(Targets {
                 balancers: BTreeMap::new(),
                 databases: BTreeMap::new(),
@@ -180,7 +180,7 @@ mod tests {
             inputs: BTreeMap::new(),
             captured: None,
             grants: BTreeMap::new(),
-            owes: None,
+            makes_change: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
             expected: None,

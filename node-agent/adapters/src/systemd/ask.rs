@@ -10,7 +10,7 @@ pub(super) const ASK_WITHIN: Millis = Millis::from_secs(20);
 async fn printed(argv: Vec<String>, limit: Millis) -> Result<String, Failure> {
     let what = argv.join(" ");
     let result = direct::tool(&argv, &[].into(), "", limit).await?;
-    result.judge(&what, &[]).map(|()| result.stdout)
+    result.check_exit(&what, &[]).map(|()| result.stdout)
 }
 
 /// Runs `systemctl` for these units; without any it does nothing.
@@ -91,7 +91,7 @@ pub(super) async fn on_bus(service: &str, property: &str) -> Result<Option<Vec<S
         property,
     ];
     let result = direct::tool(&argv.map(str::to_owned), &[].into(), "", ASK_WITHIN).await?;
-    match result.judge(&argv.join(" "), &[]) {
+    match result.check_exit(&argv.join(" "), &[]) {
         // The first word is its type.
         Ok(()) => Ok(Some(words(&result.stdout).into_iter().skip(1).collect())),
         Err(_) if result.stderr.contains("Unknown") => Ok(None),

@@ -13,7 +13,7 @@ pub struct Manager {
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub enum Refusal {
+pub enum ManagerError {
     /// `systemctl` could not be run.
     NotStarted(io::Error),
     /// It failed.
@@ -57,22 +57,23 @@ impl Default for Manager {
 }
 
 impl Manager {
-    fn ask(&self, words: &[&str]) -> Result<String, Refusal> {
-        let ended = blocking::with_own_environment(&self.systemctl, words).map_err(Refusal::NotStarted)?;
+    fn ask(&self, words: &[&str]) -> Result<String, ManagerError> {
+        let ended =
+            blocking::with_own_environment(&self.systemctl, words).map_err(ManagerError::NotStarted)?;
         if !ended.status.success() {
             let text = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
-            return Err(Refusal::Failed { asked: words.join(" "), text });
+            return Err(ManagerError::Failed { asked: words.join(" "), text });
         }
         Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
     }
 
     /// These properties, separated by commas, of a unit.
-    pub fn show(&self, unit: &str, properties: &str) -> Result<Properties, Refusal> {
+    pub fn show(&self, unit: &str, properties: &str) -> Result<Properties, ManagerError> {
         Ok(Properties::of(&self.ask(&["show", &format!("--property={properties}"), unit])?))
     }
 
     /// A unit, also one that is not there. Of a template (`app@.service`) what holds for each of its instances.
-    pub fn unit(&self, name: &str) -> Result<UnitFacts, Refusal> {
+    pub fn unit(&self, name: &str) -> Result<UnitFacts, ManagerError> {
         let asked = name.replace("@.", "@any.");
         let wanted = "Id,LoadState,Type,Restart,RestartUSec,TriggeredBy,ActiveState,NeedDaemonReload,EnvironmentFiles,DropInPaths";
         let shown = self.show(&asked, wanted)?;
@@ -104,7 +105,7 @@ impl Manager {
     }
 
     /// The unit itself, or of a template the instances that systemd has loaded.
-    pub fn instances(&self, name: &str) -> Result<Vec<String>, Refusal> {
+    pub fn instances(&self, name: &str) -> Result<Vec<String>, ManagerError> {
         if !name.contains("@.") {
             return Ok(vec![name.to_owned()]);
         }
@@ -113,24 +114,24 @@ impl Manager {
     }
 
     /// The units for which a job is queued or running.
-    pub fn jobs(&self) -> Result<Vec<String>, Refusal> {
+    pub fn jobs(&self) -> Result<Vec<String>, ManagerError> {
         let told = self.ask(&["list-jobs", "--no-legend", "--full"])?;
         Ok(told.lines().filter_map(|job| job.split_whitespace().nth(1)).map(str::to_owned).collect())
     }
 
     /// Its version; 0 if it does not tell.
-    pub fn version(&self) -> Result<u32, Refusal> {
+    pub fn version(&self) -> Result<u32, ManagerError> {
         let told = self.ask(&["--version"])?;
         Ok(told.split_whitespace().nth(1).and_then(|number| number.parse().ok()).unwrap_or(0))
     }
 
     /// Lets it read its units anew.
-    pub fn reload(&self) -> Result<(), Refusal> {
+    pub fn reload(&self) -> Result<(), ManagerError> {
         self.ask(&["daemon-reload"]).map(drop)
     }
 
     /// Restarts a unit, and waits for that.
-    pub fn restart(&self, unit: &str) -> Result<(), Refusal> {
+    pub fn restart(&self, unit: &str) -> Result<(), ManagerError> {
         self.ask(&["restart", unit]).map(drop)
     }
 }

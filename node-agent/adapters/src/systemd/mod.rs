@@ -11,7 +11,7 @@ pub(crate) mod transient;
 mod units;
 
 pub use ask::Properties;
-pub use manager::{Manager, Refusal, UnitFacts};
+pub use manager::{Manager, ManagerError, UnitFacts};
 pub use units::{Units, state};
 
 use lockkeeper_core::plan::action::{CommandSpec, ServiceSpec};

@@ -1,7 +1,7 @@
 //! A trial that the command line runs itself, without an agent.
 
 use super::{Engines, Tries};
-use crate::steps::Settings;
+use crate::steps::HostSettings;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     plan::trial::{TrialAsk, TrialOrder, Trials},
@@ -22,7 +22,7 @@ pub struct LocalTrial(Arc<Tries>);
 impl LocalTrial {
     /// Reads what a plan would know of the live database, and starts the trial in the background.
     pub async fn start(
-        settings: Settings,
+        settings: HostSettings,
         mut order: TrialOrder,
         password: SecretString,
     ) -> Result<Self, Failure> {

@@ -26,7 +26,7 @@ use crate::{
 use futures::future::BoxFuture;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     ids::{DatabaseName, MemberName},
     plan::trial::{
         Trial, TrialAsk, TrialEnd, TrialHistory, TrialOrder, TrialPart, TrialReport, TrialVerdict, Trials,
@@ -175,7 +175,7 @@ impl Tries {
                 part: TrialPart::Backup,
                 took: [].into(),
                 bytes: 0,
-                way_back: spec.map(|spec| spec.way_back.clone()).unwrap_or_default(),
+                backup_method: spec.map(|spec| spec.backup_method.clone()).unwrap_or_default(),
                 rate: order.rate,
                 server: spec.and_then(|spec| Some(spec.trial_server.as_ref()?.instance.clone())),
                 end: None,
@@ -448,11 +448,11 @@ const fn open(failure: Failure) -> (TrialVerdict, Failure) {
 /// What it tells that no copy could be made. Nothing, if the server was away or the night does not need what failed: a dump where the
 /// server copies, room for one where a program keeps the backup.
 fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (TrialVerdict, Failure) {
-    let way_back = order.targets.databases.get(database).map(|spec| &spec.way_back);
-    match (way_back, refusal.code) {
+    let backup_method = order.targets.databases.get(database).map(|spec| &spec.backup_method);
+    match (backup_method, refusal.code) {
         _ if order.setup.local => open(refusal.into()),
-        (Some(WayBack::Copy | WayBack::Snapshot), _)
-        | (Some(WayBack::Program(_)), DatabaseCode::BackupPlace)
+        (Some(BackupMethod::Copy | BackupMethod::Snapshot), _)
+        | (Some(BackupMethod::Program(_)), DatabaseCode::BackupPlace)
         | (_, DatabaseCode::Unreachable | DatabaseCode::NodesNotInSync | DatabaseCode::TrialServer) => {
             open(refusal.into())
         }

@@ -61,7 +61,7 @@ impl Run<'_> {
         let logged = blocking(move || Ok(logs.added(&shown))).await.map_err(open)?;
         let cut = if examined.needs_database.is_some() { CUT } else { "" };
         append(&dir.path.join(transcript::FILE), &(logged + &examined.smoke_output + cut));
-        self.verdict(&dir, result.without_output().judge("the new release", &[]), examined)?;
+        self.verdict(&dir, result.without_output().check_exit("the new release", &[]), examined)?;
         for (run, marks) in marks {
             run.note_start_writes(marks).await;
         }
@@ -117,7 +117,7 @@ impl Run<'_> {
         let smoke_is_missing =
             matches!(&smoke, Some(Err(failure)) if failure.code == HostCode::CommandNotStarted.as_str());
         let result = healthy.and(broken.map_or(Ok(()), Err)).and(smoke.unwrap_or(Ok(())));
-        match self.judged(dir, result) {
+        match self.with_verdict(dir, result) {
             Err((_, failure)) if busy => {
                 let text = format!(
                     "{}; it was still at work, so raise ready.within or wait for less load",
@@ -126,7 +126,7 @@ impl Run<'_> {
                 Err(open(Failure { text, ..failure }))
             }
             Err((_, failure)) if smoke_is_missing => Err(open(failure)),
-            judged => judged,
+            verdict => verdict,
         }
     }
 }

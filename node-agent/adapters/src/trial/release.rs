@@ -113,7 +113,7 @@ impl Run<'_> {
             append(&self.tries.output(), &format!("== staging\n{output}\n"));
             result
         };
-        result.judge("staging", &[]).map_err(|failure| {
+        result.check_exit("staging", &[]).map_err(|failure| {
             (
                 TrialVerdict::Failed,
                 HostCode::NotStaged.failure(transcript::masked(failure.message().as_bytes())),
@@ -222,9 +222,11 @@ impl Run<'_> {
         job.on_agent_loss = OnAgentLoss::Kill;
         let result =
             self.run(Apart { installs: true, ..sandbox.clone() }, &dir, &job).await?.without_output();
-        self.judged(
+        self.with_verdict(
             &dir,
-            result.judge(&title, &[]).map_err(|failure| HostCode::NotInstalled.failure(failure.message())),
+            result
+                .check_exit(&title, &[])
+                .map_err(|failure| HostCode::NotInstalled.failure(failure.message())),
         )
     }
 

@@ -27,7 +27,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_database::{
     Arrivals, TrialCopy,
-    lockout::judge::{Judgement, judge, same},
+    lockout::schema_state::{SchemaState, same, schema_state},
     shared::durable::make_private_dir,
 };
 use lockkeeper_platform::fs::OpenOptionsExt as _;
@@ -251,7 +251,7 @@ impl Run<'_> {
     }
 
     /// Gives a command's failure its verdict.
-    pub(super) fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
+    pub(super) fn with_verdict<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
         let mut refused: Vec<String> =
             self.copy.refused().into_iter().chain(Apart::refusals(&dir.path)).collect();
         let failure = match result {
@@ -286,7 +286,7 @@ impl Run<'_> {
         };
         let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
         let result = self.run(sandbox.clone(), &dir, &job).await?;
-        let seen = self.judged(&dir, self.migrated(step, result.without_output()).await)?;
+        let seen = self.with_verdict(&dir, self.migrated(step, result.without_output()).await)?;
         let (output, sql_error) = (dir.read(transcript::FILE), self.copy.last_error());
         self.report(|report| report.keep_errors(&output, sql_error.as_deref()));
         Ok(seen)
@@ -295,7 +295,7 @@ impl Run<'_> {
     /// As the rollout judges it.
     async fn migrated(&self, step: &UpgradeDatabase, result: RunResult) -> Result<String, Failure> {
         let tool = what(&step.command);
-        result.judge_all(&tool, &step.command)?;
+        result.check_result(&tool, &step.command)?;
         let query = step.schema.query.as_str();
         let spec = self.order.targets.databases.get(self.database);
         let query = spec
@@ -320,13 +320,13 @@ impl Run<'_> {
             self.report(|report| report.schema = Some((step.schema.before.clone(), value.trim().to_owned())));
         }
         let seen = format!("schema {before} -> {}", value.trim());
-        match (judge(&step.schema, &value, true), &result.end) {
-            (Judgement::Finished, End::Through(proof)) => Ok(format!("{seen}, and ready: {proof}")),
-            (Judgement::Finished, _) => Ok(seen),
-            (Judgement::AsBefore, _) if same(&value, &step.schema.after) || finds_schema => Ok(seen),
-            (Judgement::AsBefore, _) => Err(HostCode::CommandFailed
+        match (schema_state(&step.schema, &value, true), &result.end) {
+            (SchemaState::Finished, End::Through(proof)) => Ok(format!("{seen}, and ready: {proof}")),
+            (SchemaState::Finished, _) => Ok(seen),
+            (SchemaState::AsBefore, _) if same(&value, &step.schema.after) || finds_schema => Ok(seen),
+            (SchemaState::AsBefore, _) => Err(HostCode::CommandFailed
                 .failure(format!("{tool} reported success, but schema.query still answers {before}"))),
-            (Judgement::Touched, _) => Err(HostCode::CommandFailed.failure(format!(
+            (SchemaState::Touched, _) => Err(HostCode::CommandFailed.failure(format!(
                 "{tool} reported success, but {seen}; schema.after is {:?}",
                 step.schema.after
             ))),

@@ -110,11 +110,11 @@ impl Run<'_> {
         on_files(move || remove_dir_if_there(&layers)).await.map_err(open)?;
         self.report(|report| report.notes.extend(release::notes_in(&result.stdout)));
 
-        let result = result.without_output().judge(title, &[]);
+        let result = result.without_output().check_exit(title, &[]);
         if result.is_err() && installs.as_ref().is_some_and(|release| release::is_partly_staged(release)) {
             return Ok("could not be tested: it failed without what the install command writes outside the installation".to_owned());
         }
-        self.judged(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.message())))?;
+        self.with_verdict(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.message())))?;
         self.report(|report| report.switch_took = installs.map(|_| each_way));
         Ok(format!("passed; not tried: {put_back}stopping the old release and starting it again"))
     }

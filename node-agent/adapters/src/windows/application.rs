@@ -51,25 +51,29 @@ enum Kind {
 
 /// One site, pool or service.
 #[derive(Debug, Clone, Copy)]
-pub struct Part<'a> {
+pub struct ApplicationPart<'a> {
     tool: &'a [String],
     kind: Kind,
     name: &'a str,
 }
 
 /// All of them, in the order in which they are stopped: what takes requests first, what others rest on last.
-pub fn parts(service: &WindowsService) -> Vec<Part<'_>> {
+pub fn parts(service: &WindowsService) -> Vec<ApplicationPart<'_>> {
     let sites = named(&service.appcmd, Kind::Site, &service.sites);
     let pools = named(&service.appcmd, Kind::Pool, &service.pools);
     let services = named(&service.sc, Kind::Service, &service.services);
     sites.chain(pools).chain(services).collect()
 }
 
-fn named<'a>(tool: &'a [String], kind: Kind, names: &'a [String]) -> impl Iterator<Item = Part<'a>> {
-    names.iter().map(move |name| Part { tool, kind, name })
+fn named<'a>(
+    tool: &'a [String],
+    kind: Kind,
+    names: &'a [String],
+) -> impl Iterator<Item = ApplicationPart<'a>> {
+    names.iter().map(move |name| ApplicationPart { tool, kind, name })
 }
 
-impl Part<'_> {
+impl ApplicationPart<'_> {
     /// Asks for its state.
     pub fn look(&self) -> Vec<String> {
         match self.kind {
@@ -115,7 +119,7 @@ impl Part<'_> {
         }
         let argv = if starts { self.start() } else { self.stop() };
         let what = argv.join(" ");
-        Ok(direct::run(&Job::look(argv, wait)).await?.judge(&what, &[]))
+        Ok(direct::run(&Job::look(argv, wait)).await?.check_exit(&what, &[]))
     }
 
     async fn mode(&self) -> Result<Mode, Failure> {
@@ -128,7 +132,7 @@ impl Part<'_> {
         let argv = self.look();
         let what = argv.join(" ");
         let result = direct::run(&Job::look(argv, LOOK)).await?;
-        result.judge(&what, &[])?;
+        result.check_exit(&what, &[])?;
         let mode = match self.kind {
             Kind::Site | Kind::Pool => web_state(&result.stdout),
             Kind::Service => service_state(&result.stdout),
@@ -175,7 +179,7 @@ impl Part<'_> {
     }
 }
 
-impl fmt::Display for Part<'_> {
+impl fmt::Display for ApplicationPart<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
             Kind::Site => "site",

@@ -7,7 +7,7 @@ use lockkeeper_agent::host::Failure;
 
 /// A site.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Site {
+pub struct IisSite {
     /// Its name.
     pub name: String,
     /// Where it listens.
@@ -31,7 +31,7 @@ pub struct Binding {
 
 /// An application: `SITE/PATH`, and `SITE/` for a site's root.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Application {
+pub struct IisApplication {
     /// Its name.
     pub name: String,
     /// The pool whose processes serve it.
@@ -54,7 +54,7 @@ pub(super) async fn list(kind: &str) -> Result<Vec<(String, String)>, Failure> {
     if ran.end == End::Exited(1) && ran.stdout.trim().is_empty() && ran.stderr.trim().is_empty() {
         return Ok(Vec::new());
     }
-    ran.judge(&format!("appcmd.exe list {kind}"), &[])?;
+    ran.check_exit(&format!("appcmd.exe list {kind}"), &[])?;
     let lines = ran.stdout.lines().map(str::trim).filter(|line| !line.is_empty());
     let unread = |line| HostCode::ServiceUnknown.failure(format!("appcmd.exe list {kind} answers {line:?}"));
     lines.map(|line| object(line).ok_or_else(|| unread(line))).collect()
@@ -66,10 +66,10 @@ fn object(line: &str) -> Option<(String, String)> {
     Some((name.to_owned(), rest.strip_suffix(')')?.to_owned()))
 }
 
-fn site((name, about): (String, String)) -> Site {
+fn site((name, about): (String, String)) -> IisSite {
     let (before, state) = about.rsplit_once(",state:").unwrap_or((&about, ""));
     let bindings = before.split_once("bindings:").map_or("", |(_, bindings)| bindings);
-    Site { name, bindings: bindings.split(',').filter_map(binding).collect(), state: state.to_owned() }
+    IisSite { name, bindings: bindings.split(',').filter_map(binding).collect(), state: state.to_owned() }
 }
 
 /// Other protocols, such as `net.pipe`, have no such parts.
@@ -82,25 +82,25 @@ fn binding(text: &str) -> Option<Binding> {
 }
 
 /// All sites.
-pub async fn sites() -> Result<Vec<Site>, Failure> {
+pub async fn sites() -> Result<Vec<IisSite>, Failure> {
     Ok(list("site").await?.into_iter().map(site).collect())
 }
 
 /// The site of this name, or an error that says which there are.
-pub fn named<'s>(sites: &'s [Site], name: &str) -> Result<&'s Site, Failure> {
+pub fn named<'s>(sites: &'s [IisSite], name: &str) -> Result<&'s IisSite, Failure> {
     sites.iter().find(|site| same(&site.name, name)).ok_or_else(|| no_site(sites, name))
 }
 
-pub(super) fn no_site(sites: &[Site], name: &str) -> Failure {
+pub(super) fn no_site(sites: &[IisSite], name: &str) -> Failure {
     let there: Vec<&str> = sites.iter().map(|site| site.name.as_str()).collect();
     HostCode::PartUnknown.failure(format!("IIS has no site {name:?}; it has {there:?}"))
 }
 
 /// All applications.
-pub async fn applications() -> Result<Vec<Application>, Failure> {
+pub async fn applications() -> Result<Vec<IisApplication>, Failure> {
     let application = |(name, about): (String, String)| {
         let pool = about.strip_prefix("applicationPool:").unwrap_or(&about).to_owned();
-        Application { name, pool }
+        IisApplication { name, pool }
     };
     Ok(list("app").await?.into_iter().map(application).collect())
 }

@@ -5,7 +5,7 @@ use super::{
     files,
     notes::Notes,
     packages::{self, Property},
-    programs::{self, Installed, Instance},
+    programs::{self, InstalledProduct, ProductInstance},
 };
 use crate::{
     HostCode,
@@ -40,7 +40,7 @@ pub struct Products<'a> {
     /// The releases that there are.
     pub known: &'a [String],
     /// Which of several installations on this server is meant.
-    pub instance: Instance<'a>,
+    pub instance: ProductInstance<'a>,
     /// The installer's logs go there too.
     pub notes: Notes<'a>,
 }
@@ -70,7 +70,7 @@ pub struct Order<'a> {
 
 /// How it went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum InstallerOutcome {
     /// The release is installed.
     Done,
     /// The same, and the server has to be restarted.
@@ -83,7 +83,7 @@ pub enum Outcome {
 struct Runs<'a> {
     notes: Notes<'a>,
     /// None until something was changed.
-    outcome: Option<Outcome>,
+    outcome: Option<InstallerOutcome>,
 }
 
 impl Runs<'_> {
@@ -102,10 +102,10 @@ impl Runs<'_> {
             // Linux gets the last 8 bits of a code.
             let is = |code: i32| ran.end == End::Exited(if cfg!(windows) { code } else { code % 256 });
             if is(RESTART) {
-                self.outcome = Some(Outcome::Restart);
+                self.outcome = Some(InstallerOutcome::Restart);
             } else if !is(BUSY) {
-                ran.judge(&format!("msiexec.exe {verb} {what}, whose log is {log},"), &[])?;
-                self.outcome.get_or_insert(Outcome::Done);
+                ran.check_exit(&format!("msiexec.exe {verb} {what}, whose log is {log},"), &[])?;
+                self.outcome.get_or_insert(InstallerOutcome::Done);
             } else if self.outcome.is_some() {
                 tokio::time::sleep(PAUSE).await;
                 continue;
@@ -115,7 +115,7 @@ impl Runs<'_> {
     }
 }
 
-fn refuse_ambiguous(installed: &[Installed]) -> Result<(), Failure> {
+fn refuse_ambiguous(installed: &[InstalledProduct]) -> Result<(), Failure> {
     let Some(one) = installed.iter().find(|one| one.entries.len() > 1) else { return Ok(()) };
     Err(HostCode::PartUnknown.failure(format!(
         "several instances are installed: {:?}; name the one to upgrade, or the other instances",
@@ -129,19 +129,19 @@ impl Products<'_> {
     }
 
     /// Those that Windows lists.
-    pub async fn listed(&self) -> Result<Vec<Installed>, Failure> {
+    pub async fn listed(&self) -> Result<Vec<InstalledProduct>, Failure> {
         Ok(programs::among(&self.instance.select(programs::all().await?), self.names, self.known))
     }
 
     /// The build that a reinstalled product had before, if it has another now.
-    fn lost_build(&self, one: &Installed) -> Result<Option<String>, Failure> {
+    fn lost_build(&self, one: &InstalledProduct) -> Result<Option<String>, Failure> {
         let before = self.notes.build(&one.package, &one.release).read()?;
         Ok(before
             .filter(|before| self.notes.removed(&one.package).exists() && *before != one.program.version))
     }
 
     /// The products that this server has, and the packages that it lacks. Unless `all`, a server need not have each product.
-    async fn found(&self, all: bool) -> Result<(Vec<Installed>, Vec<String>), Failure> {
+    async fn found(&self, all: bool) -> Result<(Vec<InstalledProduct>, Vec<String>), Failure> {
         let installed = self.listed().await?;
         let is_missing = |package: &&str| {
             (all || self.notes.removed(package).exists())
@@ -173,21 +173,21 @@ impl Products<'_> {
     }
 
     /// Removes them for good. May be repeated.
-    pub async fn uninstall(&self) -> Result<Outcome, Failure> {
+    pub async fn uninstall(&self) -> Result<InstallerOutcome, Failure> {
         let (installed, mut runs) = (self.listed().await?, Runs { notes: self.notes, outcome: None });
         refuse_ambiguous(&installed)?;
         fs::create_dir_all(self.notes.0).map_err(files(self.notes.0))?;
         self.notes.configured().remove()?;
         for one in installed {
             if !runs.run(["/x", &one.program.code], &one.package, &[]).await? {
-                return Ok(Outcome::Busy);
+                return Ok(InstallerOutcome::Busy);
             }
         }
         for package in self.packages() {
             self.notes.unconfigured(package).remove()?;
             self.notes.removed(package).remove()?;
         }
-        Ok(runs.outcome.unwrap_or(Outcome::Done))
+        Ok(runs.outcome.unwrap_or(InstallerOutcome::Done))
     }
 }
 
@@ -216,7 +216,7 @@ impl Order<'_> {
         Ok(())
     }
 
-    fn check_media(&self, installed: &[Installed], missing: &[String]) -> Result<(), Failure> {
+    fn check_media(&self, installed: &[InstalledProduct], missing: &[String]) -> Result<(), Failure> {
         if self.strict {
             refuse_ambiguous(installed)?;
         }
@@ -256,7 +256,7 @@ impl Order<'_> {
         &self,
         runs: &mut Runs<'_>,
         package: &str,
-        old: Option<&Installed>,
+        old: Option<&InstalledProduct>,
     ) -> Result<bool, Failure> {
         let notes = self.products.notes;
         let older = old.filter(|old| old.release < *self.release);
@@ -281,10 +281,10 @@ impl Order<'_> {
     }
 
     /// May be repeated, wherever it was broken off.
-    pub async fn install(&self) -> Result<Outcome, Failure> {
+    pub async fn install(&self) -> Result<InstallerOutcome, Failure> {
         let (products, notes) = (self.products, self.products.notes);
         let (installed, missing) = products.found(self.all).await?;
-        let mut due: Vec<(&String, Option<&Installed>)> =
+        let mut due: Vec<(&String, Option<&InstalledProduct>)> =
             missing.iter().map(|package| (package, None)).collect();
         for one in &installed {
             if one.release != *self.release || products.lost_build(one)?.is_some() {
@@ -292,7 +292,7 @@ impl Order<'_> {
             }
         }
         if due.is_empty() {
-            return Ok(Outcome::Done);
+            return Ok(InstallerOutcome::Done);
         }
         self.check_media(&installed, &missing)?;
         fs::create_dir_all(notes.0).map_err(files(notes.0))?;
@@ -301,11 +301,11 @@ impl Order<'_> {
         let mut runs = Runs { notes, outcome: None };
         for (package, old) in due {
             if !self.replace(&mut runs, package, old).await? {
-                return Ok(Outcome::Busy);
+                return Ok(InstallerOutcome::Busy);
             }
         }
         self.verify().await?;
-        Ok(runs.outcome.unwrap_or(Outcome::Done))
+        Ok(runs.outcome.unwrap_or(InstallerOutcome::Done))
     }
 
     async fn verify(&self) -> Result<(), Failure> {

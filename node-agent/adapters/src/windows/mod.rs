@@ -46,7 +46,7 @@ async fn run(argv: &[&str]) -> Result<RunResult, Failure> {
 /// What a tool says that has to end well.
 async fn told(argv: &[&str]) -> Result<String, Failure> {
     let ran = run(argv).await?;
-    ran.judge(&argv.join(" "), &[])?;
+    ran.check_exit(&argv.join(" "), &[])?;
     Ok(ran.stdout)
 }
 

@@ -17,9 +17,9 @@ pub struct Notes<'a>(pub &'a Path);
 
 /// One file, which may not exist.
 #[derive(Debug)]
-pub struct Note(pub PathBuf);
+pub struct NoteFile(pub PathBuf);
 
-impl Note {
+impl NoteFile {
     /// Whether it was written and not removed since.
     pub fn exists(&self) -> bool {
         self.0.exists()
@@ -56,23 +56,23 @@ impl Notes<'_> {
     }
 
     /// This server has the product, although it was uninstalled for a moment.
-    pub(super) fn removed(self, package: &str) -> Note {
-        Note(self.path(package, "removed"))
+    pub(super) fn removed(self, package: &str) -> NoteFile {
+        NoteFile(self.path(package, "removed"))
     }
 
     /// The full version that a release had before it was upgraded.
-    pub(super) fn build(self, package: &str, release: &Version) -> Note {
-        Note(self.path(package, &format!("{release}.build")))
+    pub(super) fn build(self, package: &str, release: &Version) -> NoteFile {
+        NoteFile(self.path(package, &format!("{release}.build")))
     }
 
     /// The package was installed from scratch and has no configuration yet. Holds the package's name.
-    pub fn unconfigured(self, package: &str) -> Note {
-        Note(self.path(package, UNCONFIGURED))
+    pub fn unconfigured(self, package: &str) -> NoteFile {
+        NoteFile(self.path(package, UNCONFIGURED))
     }
 
     /// An installation from scratch was configured on this server.
-    pub fn configured(self) -> Note {
-        Note(self.0.join("configured"))
+    pub fn configured(self) -> NoteFile {
+        NoteFile(self.0.join("configured"))
     }
 
     /// The packages that wait for their configuration, sorted.
@@ -85,7 +85,7 @@ impl Notes<'_> {
         for entry in entries {
             let path = entry.map_err(files(self.0))?.path();
             if path.extension().is_some_and(|extension| extension == UNCONFIGURED) {
-                packages.extend(Note(path).read()?);
+                packages.extend(NoteFile(path).read()?);
             }
         }
         packages.sort();

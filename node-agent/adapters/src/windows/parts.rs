@@ -2,7 +2,7 @@
 
 use super::{
     SC, aliases, application,
-    iis::{self, Application},
+    iis::{self, IisApplication},
     same, services,
 };
 use crate::{HostCode, service_state::ServiceState};
@@ -17,7 +17,7 @@ const WAIT: Millis = Millis::from_secs(120);
 
 /// What people call the parts. Every name may be several: `Old Name|New Name`.
 #[derive(Debug, Clone, Default)]
-pub struct Names {
+pub struct PartNames {
     /// Whole sites, with the pools of all their applications.
     pub sites: Vec<String>,
     /// `SITE/PATH`: the pools of this application and of those below it. Its site goes on serving others.
@@ -30,7 +30,7 @@ pub struct Names {
 
 /// What is there of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Parts {
+pub struct PresentParts {
     /// Sites.
     pub sites: Vec<String>,
     /// Application pools.
@@ -48,17 +48,17 @@ fn add(list: &mut Vec<String>, name: &str) {
 }
 
 /// Whether an application is `outer`, or below it.
-fn lies_in(application: &Application, outer: &str) -> bool {
+fn lies_in(application: &IisApplication, outer: &str) -> bool {
     let (name, outer) = (application.name.to_lowercase(), outer.trim_end_matches('/').to_lowercase());
     name.strip_prefix(&outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The pools of what lies in these places. One that serves others too would take them down with it.
-fn pools(all: &[Application], places: &[&str]) -> Result<Vec<String>, Failure> {
+fn pools(all: &[IisApplication], places: &[&str]) -> Result<Vec<String>, Failure> {
     let (ours, others): (Vec<_>, Vec<_>) =
         all.iter().partition(|application| places.iter().any(|place| lies_in(application, place)));
     let mut pools = Vec::new();
-    for Application { name, pool } in ours {
+    for IisApplication { name, pool } in ours {
         if let Some(other) = others.iter().find(|other| same(&other.pool, pool)) {
             let text = format!("the pool {pool:?} of {name:?} serves {:?} too", other.name);
             return Err(HostCode::PartUnknown.failure(text));
@@ -68,14 +68,14 @@ fn pools(all: &[Application], places: &[&str]) -> Result<Vec<String>, Failure> {
     Ok(pools)
 }
 
-impl Names {
+impl PartNames {
     /// Looks them up.
-    pub async fn find(&self) -> Result<Parts, Failure> {
+    pub async fn find(&self) -> Result<PresentParts, Failure> {
         if self.sites.is_empty() && self.applications.is_empty() && self.services.is_empty() {
             // Of nothing it would be true that all of it is stopped.
             return Err(HostCode::PartUnknown.failure("no site, no application and no service is named"));
         }
-        let mut parts = Parts::default();
+        let mut parts = PresentParts::default();
         if !(self.sites.is_empty() && self.applications.is_empty()) {
             self.find_in_iis(&mut parts).await?;
         }
@@ -94,7 +94,7 @@ impl Names {
         Ok(parts)
     }
 
-    async fn find_in_iis(&self, parts: &mut Parts) -> Result<(), Failure> {
+    async fn find_in_iis(&self, parts: &mut PresentParts) -> Result<(), Failure> {
         let (sites, all) = (iis::sites().await?, iis::applications().await?);
         parts.unknown = sites.iter().any(|site| site.state == "Unknown");
         for name in &self.sites {
@@ -133,7 +133,7 @@ fn web_server() -> WindowsService {
     service(&[], &[], &[WEB_SERVER.to_owned()])
 }
 
-impl Parts {
+impl PresentParts {
     /// For people; empty if nothing is there.
     pub fn told(&self) -> String {
         let all = service(&self.sites, &self.pools, &self.services);
@@ -189,7 +189,7 @@ impl Parts {
 mod tests {
     use super::*;
 
-    fn all() -> Vec<Application> {
+    fn all() -> Vec<IisApplication> {
         let all = [
             ("Web/", "Default"),
             ("Web/App", "App"),
@@ -197,7 +197,7 @@ mod tests {
             ("Web/Apple", "Apple"),
             ("Web2/", "Apple"),
         ];
-        all.map(|(name, pool)| Application { name: name.into(), pool: pool.into() }).into()
+        all.map(|(name, pool)| IisApplication { name: name.into(), pool: pool.into() }).into()
     }
 
     #[test]

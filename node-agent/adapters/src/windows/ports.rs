@@ -1,7 +1,7 @@
 //! The port of a site, and who else has one.
 
 use super::{
-    iis::{self, Binding, Site},
+    iis::{self, Binding, IisSite},
     same,
 };
 use crate::HostCode;
@@ -16,7 +16,7 @@ use tokio::{net::TcpStream, time::timeout};
 const ACCEPTS_WITHIN: Duration = Duration::from_secs(1);
 
 /// The bindings of a site that are on one of these ports, or all of them. They must share one port, which is the setting's value.
-fn moving<'s>(site: &'s Site, among: &[u16]) -> Result<(u16, Vec<&'s Binding>), Failure> {
+fn moving<'s>(site: &'s IisSite, among: &[u16]) -> Result<(u16, Vec<&'s Binding>), Failure> {
     let bindings: Vec<_> =
         site.bindings.iter().filter(|b| among.is_empty() || among.contains(&b.port)).collect();
     match bindings.first().map(|binding| binding.port) {

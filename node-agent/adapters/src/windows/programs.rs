@@ -32,7 +32,7 @@ pub struct Program {
 
 /// A product that is installed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Installed {
+pub struct InstalledProduct {
     /// Its newest entry.
     pub program: Program,
     /// Its release, as plans call it.
@@ -45,7 +45,7 @@ pub struct Installed {
 
 /// One of several installations of a product, told apart by the instance's name in its entry.
 #[derive(Debug, Clone, Copy)]
-pub struct Instance<'a> {
+pub struct ProductInstance<'a> {
     /// None for the default instance.
     pub name: Option<&'a str>,
     /// Named instances that are to be left alone.
@@ -61,7 +61,7 @@ fn without_instance(shown: &str, instance: &str) -> Option<String> {
     Some(format!("{before} {}", after.trim()).trim().to_owned())
 }
 
-impl Instance<'_> {
+impl ProductInstance<'_> {
     /// The entries that may belong to it, under the product's own name.
     pub fn select(self, mut all: Vec<Program>) -> Vec<Program> {
         all.retain(|one| !self.others.iter().any(|other| without_instance(&one.name, other).is_some()));
@@ -104,7 +104,7 @@ fn release<'v>(Program { name, version, .. }: &'v Program, known: &'v [String]) 
 }
 
 /// Those of the `products` that are among `all`. Each is `NAME`, `OLD NAME|NEW NAME`, or either with `=PACKAGE` behind it.
-pub fn among(all: &[Program], products: &[String], known: &[String]) -> Vec<Installed> {
+pub fn among(all: &[Program], products: &[String], known: &[String]) -> Vec<InstalledProduct> {
     let installed = products.iter().filter_map(|product| {
         let (names, package) = product.split_once('=').unwrap_or((product, ""));
         let entries = all.iter().filter(|program| aliases(names).any(|name| is(&program.name, name)));
@@ -115,13 +115,18 @@ pub fn among(all: &[Program], products: &[String], known: &[String]) -> Vec<Inst
         let (_, program) = versions.max_by(|one, other| one.0.cmp(&other.0))?;
         let release = Version::new(release(program, known)).ok()?;
         let entries = entries.map(|entry| entry.name.clone()).collect();
-        Some(Installed { program: program.clone(), release, package: package.trim().to_owned(), entries })
+        Some(InstalledProduct {
+            program: program.clone(),
+            release,
+            package: package.trim().to_owned(),
+            entries,
+        })
     });
     installed.collect()
 }
 
 /// Their release. Where they differ it is all of them, such as `10.1+8.6`, which is no release that anybody waits for.
-pub fn told(installed: &[Installed]) -> String {
+pub fn told(installed: &[InstalledProduct]) -> String {
     let mut releases: Vec<&str> = installed.iter().map(|one| one.release.as_str()).collect();
     releases.dedup();
     releases.join("+")

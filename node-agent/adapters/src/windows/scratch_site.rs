@@ -2,16 +2,16 @@
 
 use super::{
     iis,
-    parts::{Names as PartNames, Parts},
+    parts::{PartNames, PresentParts},
     start_types, told,
 };
 use crate::{HostCode, service_state::ServiceState};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_database::self_test::{Names, left_behind, unexpected};
+use lockkeeper_database::self_test::{ScratchNames, left_behind, unexpected};
 use std::{net::TcpListener, path::Path};
 
 /// Starts and stops parts, and switches their automatic start, as the steps of a profile do. They are stopped afterwards.
-pub async fn exercise(parts: &Parts) -> Result<(), Failure> {
+pub async fn exercise(parts: &PresentParts) -> Result<(), Failure> {
     parts.start().await?;
     if !matches!(parts.state().await, ServiceState::Running { .. }) {
         return Err(unexpected(format!("not running after the start: {}", parts.told())));
@@ -46,7 +46,7 @@ pub async fn obstacle() -> Option<&'static str> {
 }
 
 /// Creates a site with a pool of its own on a free port of the loopback address, and exercises both. `root` must not exist.
-pub async fn try_out(names: &Names, root: &Path) -> Result<String, Failure> {
+pub async fn try_out(names: &ScratchNames, root: &Path) -> Result<String, Failure> {
     let (name, appcmd) = (names.of("site"), iis::appcmd());
     std::fs::create_dir(root).map_err(super::files(root))?;
     let port = TcpListener::bind("127.0.0.1:0")
@@ -73,7 +73,7 @@ async fn leftovers() -> Result<Vec<(&'static str, String)>, Failure> {
     if is_installed() {
         for kind in ["site", "apppool"] {
             let names = iis::list(kind).await?.into_iter().map(|(name, _)| name);
-            found.extend(names.filter(|name| Names::is_scratch(name)).map(|name| (kind, name)));
+            found.extend(names.filter(|name| ScratchNames::is_scratch(name)).map(|name| (kind, name)));
         }
     }
     Ok(found)

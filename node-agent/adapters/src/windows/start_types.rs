@@ -3,7 +3,7 @@
 //! Where all parts agree that is one word. Otherwise it is a word for each, by its place and not by its name, since an installer
 //! may change names between the reading and the giving back: services, then `;`, then sites and pools, as in `auto,demand;auto`.
 
-use super::{iis, parts::Parts, services};
+use super::{iis, parts::PresentParts, services};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 
@@ -14,7 +14,7 @@ const START_TYPES: [&str; 4] = ["auto", "delayed-auto", "demand", "disabled"];
 const OF_WEB: [&str; 4] = ["auto", "true", "demand", "false"];
 
 /// Each site and pool, as `appcmd.exe` calls its kind and its attribute.
-fn web(parts: &Parts) -> impl Iterator<Item = (&'static str, &String, &'static str)> {
+fn web(parts: &PresentParts) -> impl Iterator<Item = (&'static str, &String, &'static str)> {
     let sites = parts.sites.iter().map(|site| ("site", site, "serverAutoStart"));
     sites.chain(parts.pools.iter().map(|pool| ("apppool", pool, "autoStart")))
 }
@@ -48,7 +48,7 @@ fn spread<'v>(group: &'v str, count: usize, allowed: &[&str]) -> Result<Vec<&'v 
 }
 
 /// What it is now.
-pub async fn read(parts: &Parts) -> Result<String, Failure> {
+pub async fn read(parts: &PresentParts) -> Result<String, Failure> {
     let (mut of_services, mut of_web) = (Vec::new(), Vec::new());
     for key in &parts.services {
         of_services.push(services::start_type(key).await?);
@@ -78,7 +78,7 @@ pub fn as_iis(value: &str) -> &str {
 }
 
 /// Makes it what [`read`] said. A value that does not fit changes nothing.
-pub async fn write(parts: &Parts, value: &str) -> Result<(), Failure> {
+pub async fn write(parts: &PresentParts, value: &str) -> Result<(), Failure> {
     let (of_services, of_web) = value.split_once(';').unwrap_or((value, value));
     let of_services = spread(of_services, parts.services.len(), &START_TYPES)?;
     let of_web = spread(of_web, web(parts).count(), &OF_WEB)?;

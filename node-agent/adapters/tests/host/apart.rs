@@ -51,9 +51,9 @@ async fn whatever_runs_apart_reaches_the_copy_alone_and_changes_nothing() {
     // The longest number that no process of the place will have.
     spec.env.insert("PID".into(), std::process::id().max(1000).to_string());
 
-    let door = tokio::net::UnixListener::bind(Apart::socket(&place)).unwrap();
+    let listener = tokio::net::UnixListener::bind(Apart::socket(&place)).unwrap();
     let serving = tokio::spawn(async move {
-        while let Ok((mut session, _)) = door.accept().await {
+        while let Ok((mut session, _)) = listener.accept().await {
             session.write_all(b"copy\n").await.unwrap();
         }
     });

@@ -330,7 +330,7 @@ async fn switching_captures_the_old_target_and_gives_it_back() {
 
 /// A patch tool, a person, or the new release through a link: whoever goes back to it reads that.
 #[tokio::test]
-async fn a_release_that_was_changed_out_of_use_is_told_on_the_way_back() {
+async fn a_release_that_was_changed_out_of_use_is_told_in_a_rollback() {
     let root = tempfile::tempdir().unwrap();
     let old = root.path().join("opt/1.0");
     release(&old);

@@ -9,7 +9,7 @@ use crate::{
 use lockkeeper_adapters::{
     balancer::{
         HealthUrls,
-        health::{file::Entry, responder},
+        health::{file::HealthFileEntry, responder},
     },
     http,
 };
@@ -27,9 +27,16 @@ async fn start(check: &str) -> (Proxy, BalancerKind) {
     let proxy = Proxy::start(lockkeeper_kit::haproxy::ALONE, &text).await;
     for (nth, web) in proxy.webs.iter().enumerate() {
         let (server, file) = (web.address.to_string(), proxy.path(&format!("{nth}.json")));
-        Entry { server, port, path: "/check".into(), fall: 4, rise: 3, ..Entry::default() }
-            .save(&file)
-            .unwrap();
+        HealthFileEntry {
+            server,
+            port,
+            path: "/check".into(),
+            fall: 4,
+            rise: 3,
+            ..HealthFileEntry::default()
+        }
+        .save(&file)
+        .unwrap();
         tokio::spawn(async move { responder::serve(&file).await.unwrap() });
     }
     (
@@ -48,7 +55,7 @@ async fn start(check: &str) -> (Proxy, BalancerKind) {
 
 fn set(proxy: &Proxy, drained: bool) {
     let file = proxy.path("0.json");
-    Entry { drained, ..Entry::load(&file).unwrap().unwrap() }.save(&file).unwrap();
+    HealthFileEntry { drained, ..HealthFileEntry::load(&file).unwrap().unwrap() }.save(&file).unwrap();
 }
 
 #[tokio::test]
@@ -115,12 +122,19 @@ async fn the_application_is_asked_by_https_with_its_ca_and_name() {
         let (urls, file) = (HealthUrls { port: free_address().port() }, proxy.path(&format!("{nth}.json")));
         let (server, ca, server_name) = (secure.to_string(), ca.cloned(), name.map(str::to_owned));
         let url = http::parse(&urls.url(&server, "health")).unwrap();
-        let entry =
-            Entry { server, port: urls.port, path: "/".into(), https, ca, server_name, ..Entry::default() };
+        let entry = HealthFileEntry {
+            server,
+            port: urls.port,
+            path: "/".into(),
+            https,
+            ca,
+            server_name,
+            ..HealthFileEntry::default()
+        };
         entry.save(&file).unwrap();
         tokio::spawn(async move { responder::serve(&file).await.unwrap() });
         wait_for("the responder", || std::net::TcpStream::connect((secure.ip(), urls.port)).is_ok()).await;
-        let status = http::exchange(&url, http::Ask::default()).await.unwrap().status;
+        let status = http::exchange(&url, http::HttpRequest::default()).await.unwrap().status;
         let problem = urls.report(&entry.server).await.unwrap().problem;
         assert_eq!((status.is_success(), problem.is_none()), (passes, passes), "{entry:?}: {problem:?}");
     }

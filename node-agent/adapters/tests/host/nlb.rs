@@ -7,7 +7,7 @@ use crate::{
 };
 use lockkeeper_adapters::{
     SystemHost,
-    balancer::nlb::host::{self, Order, Settings},
+    balancer::nlb::host::{self, NlbSettings, Order},
 };
 use lockkeeper_agent::host::{CAPACITY_FLOOR, FactsQuery, Host as _, Precheck, Work};
 use lockkeeper_core::{
@@ -27,7 +27,7 @@ const CLUSTER: &str = "192.0.2.10";
 struct Farm {
     root: tempfile::TempDir,
     host: SystemHost,
-    settings: [Settings; 2],
+    settings: [NlbSettings; 2],
     orders: [watch::Sender<Order>; 2],
     agents: [Option<JoinHandle<()>>; 2],
     count: Cell<u32>,
@@ -40,7 +40,7 @@ impl Farm {
         let settings = [0, 1].map(|nth| {
             let state = root.path().join(format!("{nth}.json"));
             fs::write(&state, states[nth].to_string()).unwrap();
-            Settings {
+            NlbSettings {
                 cluster: CLUSTER.into(),
                 server: free_address().ip().to_string(),
                 port,

@@ -5,7 +5,7 @@ use super::{
     web::{Page, Web},
 };
 use lockkeeper_adapters::{
-    probe::{self, Sight, Surroundings},
+    probe::{self, ProbeResult, Surroundings},
     template::Values,
 };
 use lockkeeper_agent::host::{Host, Postcheck, Work};
@@ -29,7 +29,7 @@ const PATIENT: Millis = Millis::from_secs(30);
 /// For one that does not.
 const SHORT: Millis = Millis(500);
 
-async fn look(probe: &Probe) -> Sight {
+async fn look(probe: &Probe) -> ProbeResult {
     let (values, databases, marks) = (Values::default(), BTreeMap::new(), BTreeMap::new());
     probe::look(probe, &Surroundings { values: &values, databases: &databases, marks: &marks }).await
 }
@@ -56,10 +56,10 @@ fn prove(probes: Vec<Probe>, settle: u64) -> Work {
     }))
 }
 
-fn missed(sight: Sight) -> String {
+fn missed(sight: ProbeResult) -> String {
     match sight {
-        Sight::Missed(why) => why,
-        other @ (Sight::Passed(_) | Sight::Never(_)) => panic!("not missed: {other:?}"),
+        ProbeResult::Missed(why) => why,
+        other @ (ProbeResult::Passed(_) | ProbeResult::Never(_)) => panic!("not missed: {other:?}"),
     }
 }
 
@@ -79,10 +79,10 @@ async fn an_http_probe_asks_for_everything_it_names() {
     };
     let good = look(&full(200, "version", "n1", "/version", "2.0")).await;
     assert!(
-        matches!(good, Sight::Passed(ref seen) if seen.contains("status 200") && seen.contains("/version = 2.0")),
+        matches!(good, ProbeResult::Passed(ref seen) if seen.contains("status 200") && seen.contains("/version = 2.0")),
         "{good:?}"
     );
-    assert!(matches!(look(&full(200, "", "n1", "/nodes/1/up", "3")).await, Sight::Passed(_)));
+    assert!(matches!(look(&full(200, "", "n1", "/nodes/1/up", "3")).await, ProbeResult::Passed(_)));
     for (bad, found) in [
         (full(204, "", "n1", "/version", "2.0"), "expected status 204, found 200"),
         (full(200, "ready", "n1", "/version", "2.0"), "expected \"ready\" in the body"),
@@ -117,7 +117,7 @@ async fn silence_is_never_success() {
 #[tokio::test]
 async fn a_slow_page_passes_below_its_limit_and_not_above_it() {
     let web = Web::start(Page { delay: Duration::from_secs(1), ..Page::ok("all tests passed") }).await;
-    assert!(matches!(look(&http(&web, PATIENT)).await, Sight::Passed(_)));
+    assert!(matches!(look(&http(&web, PATIENT)).await, ProbeResult::Passed(_)));
     assert!(missed(look(&http(&web, SHORT)).await).contains("no answer within 500 ms"));
 }
 
@@ -144,7 +144,7 @@ async fn a_probe_that_can_never_pass_is_refuted_at_once() {
 async fn a_command_probe_needs_its_end_and_its_words() {
     let probe =
         |text: &str, contains: &str| Probe::Command { command: script(text), contains: contains.into() };
-    assert!(matches!(look(&probe("echo all fine", "fine")).await, Sight::Passed(_)));
+    assert!(matches!(look(&probe("echo all fine", "fine")).await, ProbeResult::Passed(_)));
     assert!(missed(look(&probe("echo all fine; exit 1", "fine")).await).contains("status 1"));
     assert!(missed(look(&probe("echo so so", "fine")).await).contains("so so"));
     let hangs = Probe::Command {
@@ -225,7 +225,10 @@ async fn a_program_that_another_account_can_change_runs_as_that_account() {
     fs::write(&program, "#!/bin/sh\necho user=$(id -u).\n").unwrap();
     lockkeeper_platform::fs::set_mode(program.as_ref(), 0o755).unwrap();
     let runs_as = async |command, uid: u32| {
-        matches!(look(&Probe::Command { command, contains: format!("user={uid}.") }).await, Sight::Passed(_))
+        matches!(
+            look(&Probe::Command { command, contains: format!("user={uid}.") }).await,
+            ProbeResult::Passed(_)
+        )
     };
     let by_shell = || script(&format!("true && sh {program} | cat"));
     assert!(runs_as(by_shell(), rustix::process::geteuid().as_raw()).await);

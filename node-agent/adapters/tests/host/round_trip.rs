@@ -34,7 +34,7 @@ impl Site {
 
     async fn stage(&self, release: &Value) {
         let task: Task = from_value(json!({ "stage": [release, ""] })).unwrap();
-        direct::run(&task.job(&program())).await.unwrap().judge("staging", &[]).unwrap();
+        direct::run(&task.job(&program())).await.unwrap().check_exit("staging", &[]).unwrap();
     }
 
     /// Without a release, the link `current` is switched.

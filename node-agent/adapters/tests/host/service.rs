@@ -37,7 +37,7 @@ fn stop(action: &ServiceAction) -> Work {
     Work { step: StepId(2), ..work(Action::StopService(action.clone())) }
 }
 
-fn record(root: &Path) -> lockkeeper_adapters::service::detach::Record {
+fn record(root: &Path) -> lockkeeper_adapters::service::detach::StartRecord {
     let service = ProcessService::new(&program(), root, &super::support::member());
     service.record().unwrap().expect("it was started")
 }
@@ -224,19 +224,19 @@ async fn one_that_somebody_else_started_is_seen_but_not_touched() {
         log: String::new(),
         stop_wait: Millis(500),
     });
-    let mut stranger = std::process::Command::new("sleep").arg(&seconds).spawn().unwrap();
+    let mut unknown = std::process::Command::new("sleep").arg(&seconds).spawn().unwrap();
     wait_for(
         "the stranger",
-        || matches!(lockkeeper_adapters::spawn::proc::argv(stranger.id()).first(), Some(a) if a == "sleep"),
+        || matches!(lockkeeper_adapters::spawn::proc::argv(unknown.id()).first(), Some(a) if a == "sleep"),
     )
     .await;
     for work in [start(&action), stop(&action)] {
         let Precheck::Unknown(why) = host.precheck(&work).await else { panic!("unseen") };
-        assert!(why.contains("LK5101") && why.contains(&stranger.id().to_string()), "{why}");
+        assert!(why.contains("LK5101") && why.contains(&unknown.id().to_string()), "{why}");
     }
-    assert!(lives(stranger.id()));
-    stranger.kill().unwrap();
-    stranger.wait().unwrap();
+    assert!(lives(unknown.id()));
+    unknown.kill().unwrap();
+    unknown.wait().unwrap();
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Steps as the agent works them: commands with proofs, adoption, deadlines, facts.
 
 use super::support::{again, carry_out, give_away, host, owner, pid_in, script, settings, work};
-use lockkeeper_adapters::{Settings, SystemHost};
+use lockkeeper_adapters::{HostSettings, SystemHost};
 use lockkeeper_agent::{
     host::{FactsQuery, Host, Postcheck, Precheck, VersionQuery, Work},
     isolation::Rules,
@@ -201,7 +201,7 @@ async fn the_rules_of_an_isolation_are_tried_where_there_are_any() {
     let ask = async |configured, prove| {
         let allow = BTreeSet::from(["10.77.0.30", "[fd00::1]:5432"].map(|text| text.parse().unwrap()));
         let isolation = Rules { configured, allow, ..Rules::default() };
-        let host = SystemHost::new(Settings { isolation, ..settings(root.path()) });
+        let host = SystemHost::new(HostSettings { isolation, ..settings(root.path()) });
         host.facts(&FactsQuery { prove, ..FactsQuery::default() }).await.isolation
     };
     assert_eq!(ask(false, Some(BTreeMap::new())).await, None);

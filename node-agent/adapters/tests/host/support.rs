@@ -1,6 +1,6 @@
 //! What all these tests need: the runner's program, work to hand over, and waiting for a condition.
 
-use lockkeeper_adapters::{Settings, SystemHost};
+use lockkeeper_adapters::{HostSettings, SystemHost};
 use lockkeeper_agent::{
     host::{Done, Failure, Host, Postcheck, Precheck, Work},
     isolation::Rules,
@@ -32,8 +32,8 @@ pub fn host(data: &Path) -> SystemHost {
 }
 
 /// What it knows of itself.
-pub fn settings(data: &Path) -> Settings {
-    Settings {
+pub fn settings(data: &Path) -> HostSettings {
+    HostSettings {
         data_dir: data.to_owned(),
         member: member(),
         program: program(),
@@ -82,7 +82,7 @@ pub fn work(action: Action) -> Work {
         inputs: BTreeMap::new(),
         captured: None,
         grants: BTreeMap::new(),
-        owes: None,
+        makes_change: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
         expected: None,

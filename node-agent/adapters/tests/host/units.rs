@@ -4,7 +4,7 @@ use super::support::{command, cut_off, host, kill_9, lives, pid_in, program, scr
 use lockkeeper_adapters::{
     exec::{
         End, Job,
-        unit::{Known, Units},
+        unit::{UnitFacts, Units},
     },
     spawn::{proc, spool::Spool},
 };
@@ -102,9 +102,9 @@ async fn the_end_and_the_output_are_spooled() {
     );
     let told = told.into_inner().unwrap();
     assert_eq!(told.len(), 1, "the unit is told once");
-    assert_eq!(bed.units().known("u").unwrap(), Known::Begun(told[0].clone()));
-    assert_eq!(result.judge("it", &[0, 3]), Ok(()));
-    let failure = result.judge("it", &[0]).unwrap_err();
+    assert_eq!(bed.units().known("u").unwrap(), UnitFacts::Begun(told[0].clone()));
+    assert_eq!(result.check_exit("it", &[0, 3]), Ok(()));
+    let failure = result.check_exit("it", &[0]).unwrap_err();
     assert_eq!(failure.code, "LK5002");
     assert!(
         failure.text.contains("status 3") && failure.output == "err" && !failure.text.contains("err"),
@@ -130,7 +130,7 @@ async fn what_cannot_be_started_says_so() {
     let bed = Bed::new();
     let job = Job::new(&command(&["/no/such/program"]), Vec::new());
     let result = bed.units().run("u", job, &nobody).await.unwrap();
-    assert_eq!(result.judge("it", &[0]).unwrap_err().code, "LK5004");
+    assert_eq!(result.check_exit("it", &[0]).unwrap_err().code, "LK5004");
 }
 
 #[tokio::test]
@@ -162,7 +162,7 @@ async fn a_killed_agent_leaves_a_finishing_unit_to_the_next_life() {
     let pid = pid_in(&bed.path("pid")).await;
     agent.kill().unwrap();
     agent.wait().unwrap();
-    assert_eq!(bed.units().known("u").unwrap(), Known::Begun(unit.clone()));
+    assert_eq!(bed.units().known("u").unwrap(), UnitFacts::Begun(unit.clone()));
     let (units, same) = (bed.units(), unit.clone());
     let adopted = tokio::spawn(async move { units.wait(&same).await });
     assert!(lives(pid), "it must outlive its agent");
@@ -242,7 +242,7 @@ async fn a_limit_ends_the_whole_group_even_if_it_will_not() {
     let mut job = bed.job("trap '' TERM; while :; do sleep 0.05; done", OnAgentLoss::Kill);
     job.timeout = Millis(300);
     let result = bed.units().run("u", job, &nobody).await.unwrap();
-    assert_eq!(result.judge("it", &[0]).unwrap_err().code, "LK5003");
+    assert_eq!(result.check_exit("it", &[0]).unwrap_err().code, "LK5003");
     assert_eq!(bed.processes(), Vec::<u32>::new());
 }
 
@@ -300,7 +300,7 @@ async fn an_agent_that_died_before_the_start_leaves_nothing_that_could_run() {
     let bed = Bed::new();
     // The directory is made, and then the power went.
     assert!(Spool::at(bed.path("spool/u/unit")).create().unwrap());
-    assert_eq!(bed.units().known("u").unwrap(), Known::Nothing);
+    assert_eq!(bed.units().known("u").unwrap(), UnitFacts::Nothing);
     let job = bed.job("echo ran >> $D/ran", OnAgentLoss::Finish);
     assert_eq!(bed.units().run("u", job, &nobody).await.unwrap().end, End::Exited(0));
     assert_eq!(bed.lines("ran"), 1);
@@ -328,7 +328,7 @@ async fn another_boot_means_gone() {
     let bed = Bed::new();
     bed.units().run("u", bed.job("true", OnAgentLoss::Kill), &nobody).await.unwrap();
     fs::remove_file(bed.path("spool/u/unit/result.json")).unwrap();
-    let Known::Begun(unit) = bed.units().known("u").unwrap() else { panic!() };
+    let UnitFacts::Begun(unit) = bed.units().known("u").unwrap() else { panic!() };
     // This very process: it lives, but under another boot id it is somebody else.
     let before = Unit { pid: std::process::id(), boot: "another boot".into(), ..unit };
     assert_eq!(bed.units().wait(&before).await.unwrap_err().code, "LK5001");
@@ -343,7 +343,7 @@ async fn a_secret_reaches_the_command_and_nothing_else() {
     let units = bed.units();
     let run = tokio::spawn(async move { units.run("u", job, &nobody).await });
     let pid = pid_in(&bed.path("pid")).await;
-    let Known::Begun(unit) = bed.units().known("u").unwrap() else { panic!() };
+    let UnitFacts::Begun(unit) = bed.units().known("u").unwrap() else { panic!() };
     for process in [pid, unit.pid] {
         let shown = fs::read(format!("/proc/{process}/cmdline")).unwrap();
         assert!(!String::from_utf8_lossy(&shown).contains("hunter2"), "in the arguments of {process}");

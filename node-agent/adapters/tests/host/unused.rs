@@ -1,7 +1,7 @@
 //! The probe `unused` against real processes that use a directory in every way there is.
 
 use lockkeeper_adapters::{
-    probe::{self, Sight, Surroundings},
+    probe::{self, ProbeResult, Surroundings},
     template::Values,
 };
 use lockkeeper_core::plan::action::Probe;
@@ -16,14 +16,14 @@ use std::{
 /// How long a condition may take on a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-async fn look(directory: &Path) -> Sight {
+async fn look(directory: &Path) -> ProbeResult {
     let probe = Probe::Unused { directory: directory.display().to_string() };
     let (values, databases, marks) = (Values::default(), BTreeMap::new(), BTreeMap::new());
     probe::look(&probe, &Surroundings { values: &values, databases: &databases, marks: &marks }).await
 }
 
 /// Looks until it is seen so: a process takes a moment to map its files, and a killed one to go.
-async fn wait_until(directory: &Path, what: &str, seen: impl Fn(&Sight) -> bool) {
+async fn wait_until(directory: &Path, what: &str, seen: impl Fn(&ProbeResult) -> bool) {
     let begin = Instant::now();
     loop {
         let sight = look(directory).await;
@@ -37,11 +37,11 @@ async fn wait_until(directory: &Path, what: &str, seen: impl Fn(&Sight) -> bool)
 
 /// Nobody is found to use it. A machine may have processes that are closed to whoever runs this test: then it does not
 /// pass, and they are named.
-fn is_free(sight: &Sight) -> bool {
+fn is_free(sight: &ProbeResult) -> bool {
     match sight {
-        Sight::Passed(_) => true,
-        Sight::Missed(why) => !why.contains(" uses ") && why.contains("cannot be inspected"),
-        Sight::Never(_) => false,
+        ProbeResult::Passed(_) => true,
+        ProbeResult::Missed(why) => !why.contains(" uses ") && why.contains("cannot be inspected"),
+        ProbeResult::Never(_) => false,
     }
 }
 
@@ -92,7 +92,8 @@ async fn who_uses_a_directory_is_named_until_it_is_gone() {
     for (mut command, what) in [(opens, &open), (keeps, &deleted), (works, &release), (maps, &mapped)] {
         let left = Left(command.spawn().unwrap());
         let named = format!("sleep (pid {}) uses {}", left.0.id(), what.display());
-        let is_named = |sight: &Sight| matches!(sight, Sight::Missed(why) if why.contains(&named));
+        let is_named =
+            |sight: &ProbeResult| matches!(sight, ProbeResult::Missed(why) if why.contains(&named));
         wait_until(&link, &named, is_named).await;
         wait_until(&neighbour, "the neighbour to be free", is_free).await;
         drop(left);
@@ -104,5 +105,5 @@ async fn who_uses_a_directory_is_named_until_it_is_gone() {
 async fn a_directory_that_is_not_there_is_not_proven_free() {
     let root = tempfile::tempdir().unwrap();
     let sight = look(&root.path().join("mistyped")).await;
-    assert!(matches!(&sight, Sight::Missed(why) if why.contains("No such file")), "{sight:?}");
+    assert!(matches!(&sight, ProbeResult::Missed(why) if why.contains("No such file")), "{sight:?}");
 }

@@ -4,13 +4,13 @@ use super::support::{carry_out, cut_off, host, member, script, wait_for, work};
 use lockkeeper_adapters::SystemHost;
 use lockkeeper_agent::host::{Done, FactsQuery, Host, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Door, Engine},
+    cluster::{DatabaseSpec, Engine, LockoutMethod},
     ids::{DatabaseName, Generation, LogIndex, MemberName, RolloutId, StepId, Token},
     plan::{
         Action, Targets,
         action::{
-            CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, JudgeSchema, OnAgentLoss, Probe,
-            Prove, SchemaJudge, UpgradeDatabase,
+            CheckSchema, CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, OnAgentLoss, Probe,
+            Prove, SchemaProbe, UpgradeDatabase,
         },
     },
     time::Millis,
@@ -48,15 +48,15 @@ impl Bed {
         let host = bed.host();
         bed.database(&host, 1, 11, Action::Backup).await;
         bed.database(&host, 2, 12, Action::ProveBackup).await;
-        let shut = bed.work(3, 14, Action::ShutDoor(bed.action()));
-        let Precheck::Ready { captured } = host.precheck(&shut).await else {
+        let lockout = bed.work(3, 14, Action::LockOut(bed.action()));
+        let Precheck::Ready { captured } = host.precheck(&lockout).await else {
             panic!("the door is not ready")
         };
         bed.captured = captured;
         for (step, index, action) in [
-            (3, 14, Action::ShutDoor as fn(DatabaseAction) -> Action),
-            (4, 20, Action::MintCredential),
-            (5, 20, Action::AdmitHolder),
+            (3, 14, Action::LockOut as fn(DatabaseAction) -> Action),
+            (4, 20, Action::CreateLogin),
+            (5, 20, Action::AdmitMigration),
         ] {
             bed.database(&host, step, index, action).await;
         }
@@ -79,13 +79,13 @@ impl Bed {
             name: "main".into(),
             admin: None,
             tls: None,
-            door: Door::PathPerEpoch,
+            lockout: LockoutMethod::PathPerEpoch,
             owner: String::new(),
             infrastructure: Vec::new(),
             access: Default::default(),
             backups: text("backups"),
             executors: Vec::new(),
-            way_back: lockkeeper_core::cluster::WayBack::Dump,
+            backup_method: lockkeeper_core::cluster::BackupMethod::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),
@@ -94,9 +94,9 @@ impl Bed {
         let databases = BTreeMap::from([(main_database(), spec)]);
         let targets = Targets { balancers: BTreeMap::new(), databases, members: BTreeMap::new() };
         // The holder runs the tool and makes the secret; somebody else works the door.
-        let holders =
-            matches!(action, Action::MintCredential(_) | Action::UpgradeDatabase(_) | Action::Prove(_));
-        let me = if holders { member() } else { MemberName::new("n2").unwrap() };
+        let accounts =
+            matches!(action, Action::CreateLogin(_) | Action::UpgradeDatabase(_) | Action::Prove(_));
+        let me = if accounts { member() } else { MemberName::new("n2").unwrap() };
         Work {
             me,
             rollout: self.rollout,
@@ -126,7 +126,7 @@ impl Bed {
         command.env.insert("D".into(), self.root.path().display().to_string());
         command.on_agent_loss = OnAgentLoss::Finish;
         let schema =
-            SchemaJudge { query: SCHEMA.into(), before: "1".into(), after: "2".into(), may_stay: false };
+            SchemaProbe { query: SCHEMA.into(), before: "1".into(), after: "2".into(), may_stay: false };
         let database = main_database();
         let by_hand = Vec::new();
         let step = UpgradeDatabase {
@@ -161,7 +161,7 @@ pub fn environment() -> CredentialDelivery {
 }
 
 #[tokio::test]
-async fn the_holder_upgrades_the_file_of_its_grant_and_the_members_serve_it() {
+async fn the_migrating_node_upgrades_the_file_of_its_grant_and_the_members_serve_it() {
     let mut bed = Bed::granted().await;
     let host = bed.host();
     let upgrade = bed.upgrade(TOOL, environment());
@@ -170,8 +170,7 @@ async fn the_holder_upgrades_the_file_of_its_grant_and_the_members_serve_it() {
     assert!(done.evidence.contains("schema 1 -> 2, migration finished"), "{done:?}");
     assert!(done.action_ms.is_some());
     bed.database(&host, 7, 20, Action::CloseGrant).await;
-    let open =
-        Work { captured: Some(bed.captured.clone()), ..bed.work(8, 30, Action::OpenDoor(bed.action())) };
+    let open = Work { captured: Some(bed.captured.clone()), ..bed.work(8, 30, Action::Unlock(bed.action())) };
     let opened = carry_out(&host, &open).await.unwrap();
     assert_eq!(opened.read_back.as_ref(), Some(&bed.captured));
     // What serves opens the door's link, and a probe sees the schema through it.
@@ -280,19 +279,19 @@ async fn a_credential_file_is_there_for_the_tool_alone() {
 
 /// What somebody upgraded by hand is relied on while it reads what was expected, and no longer; a look is no effect.
 #[tokio::test]
-async fn a_finished_schema_is_judged_and_another_one_refuted() {
+async fn a_finished_schema_is_checked_and_another_one_refuted() {
     let bed = Bed::granted().await;
     let host = bed.host();
     let schema =
-        SchemaJudge { query: SCHEMA.into(), before: String::new(), after: "2".into(), may_stay: false };
-    let judge = bed.work(9, 30, Action::JudgeSchema(JudgeSchema { database: main_database(), schema }));
-    assert!(matches!(host.precheck(&judge).await, Precheck::Ready { captured } if captured.is_empty()));
-    host.perform(&judge, &|_| {}).await.unwrap();
+        SchemaProbe { query: SCHEMA.into(), before: String::new(), after: "2".into(), may_stay: false };
+    let check = bed.work(9, 30, Action::CheckSchema(CheckSchema { database: main_database(), schema }));
+    assert!(matches!(host.precheck(&check).await, Precheck::Ready { captured } if captured.is_empty()));
+    host.perform(&check, &|_| {}).await.unwrap();
     let granted = bed.done["database.main.path"].clone();
     for (value, finished) in [("1", false), ("1.5", false), ("2", true), ("3", false)] {
         let update = format!("update schema set version = '{value}'");
         Connection::open(&granted).unwrap().execute_batch(&update).unwrap();
-        match host.postcheck(&judge).await {
+        match host.postcheck(&check).await {
             Postcheck::Proven(done) => {
                 assert!(finished, "{value} passed");
                 assert!(done.evidence.contains("has schema 2"), "{}", done.evidence);
@@ -363,7 +362,7 @@ async fn a_set_goes_back_whole_or_not_at_all() {
     assert!(!bed.root.path().join("2/.content.lockkeeper-copying").exists());
     bed.done.extend(copied.outputs);
     let restore = bed.work(8, 30, Action::RestoreDatabase(bed.action()));
-    let open = bed.work(9, 31, Action::OpenDoor(bed.action()));
+    let open = bed.work(9, 31, Action::Unlock(bed.action()));
     let refused = async |work: &Work| match host.precheck(work).await {
         Precheck::Refused(failure) if failure.code == "LK5306" => failure.text,
         _ => String::new(),

@@ -63,7 +63,7 @@ fn stop(action: &ServiceAction) -> Work {
 /// What somebody else does on that server.
 async fn by_hand(root: &Path, name: &str, arguments: &[&str]) {
     let job = Job::new(&told(root, name, arguments), Vec::new());
-    direct::run(&job).await.unwrap().judge(name, &[]).unwrap();
+    direct::run(&job).await.unwrap().check_exit(name, &[]).unwrap();
 }
 
 #[tokio::test]

@@ -1,13 +1,13 @@
 //! Which act serves which step, and what else is asked of a database.
 
 use super::{
-    Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps, Watches, repair,
+    Acting, Admits, Copies, Dialect, LocksOut, LoginAdapter, Opens, Reach, Reached, Swaps, Watches, repair,
 };
 use crate::{
     Answer, BeforeStart, Copier, DatabaseAdapter, DatabaseCode, Refusal, ServerSettings,
     acts::{
         lock_wait::{self, Blocker},
-        minting,
+        temporary_login,
     },
     adapter::step::Step,
     backup::set::BackupSet,
@@ -74,23 +74,23 @@ pub trait Shows: Reach {
 
 impl<E: Dialect> LoginAdapter<E>
 where
-    Self: Admits + Opens + Shuts + Swaps + Checks + Shows,
+    Self: Admits + Opens + LocksOut + Swaps + Checks + Shows,
 {
     async fn look(&self, work: &Work) -> Answer<Precheck> {
         match Step::of(&work.action)? {
             Step::ProveNoWriters => self.quiet_precheck(work).await,
             Step::Backup(action) => self.backup_precheck(work, action).await,
             Step::ProveBackup(action) => self.prove_precheck(work, action).await,
-            Step::ShutDoor => self.shut_precheck(work).await,
-            Step::MintCredential => {
-                minting::precheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            Step::LockOut => self.lockout_precheck(work).await,
+            Step::CreateLogin => {
+                temporary_login::precheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
             }
-            Step::AdmitHolder => self.admit_precheck(work).await,
+            Step::AdmitMigration => self.admit_precheck(work).await,
             Step::CloseGrant => match self.kept_login(work) {
                 Some(login) => self.drop_precheck(work, login).await,
                 None => self.close_precheck(work).await,
             },
-            Step::OpenDoor => self.open_precheck(work).await,
+            Step::Unlock => self.open_precheck(work).await,
             Step::RestoreDatabase(action) => self.swap_precheck(work, action).await,
         }
     }
@@ -100,16 +100,16 @@ where
             Step::ProveNoWriters => self.quiet_perform(work).await,
             Step::Backup(action) => self.backup_perform(work, action).await,
             Step::ProveBackup(action) => self.prove_perform(work, action).await,
-            Step::ShutDoor => self.shut_perform(work).await,
-            Step::MintCredential => {
-                minting::perform(&self.secrets, &self.name, work, E::verifier_for(&self.spec))
+            Step::LockOut => self.lockout_perform(work).await,
+            Step::CreateLogin => {
+                temporary_login::perform(&self.secrets, &self.name, work, E::verifier_for(&self.spec))
             }
-            Step::AdmitHolder => self.admit_perform(work).await,
+            Step::AdmitMigration => self.admit_perform(work).await,
             Step::CloseGrant => match self.kept_login(work) {
                 Some(login) => self.drop_perform(work, login).await,
                 None => self.close_perform(work).await,
             },
-            Step::OpenDoor => self.open_perform(work).await,
+            Step::Unlock => self.open_perform(work).await,
             Step::RestoreDatabase(action) => self.swap_perform(work, action).await,
         }
     }
@@ -119,16 +119,16 @@ where
             Step::ProveNoWriters => self.quiet_postcheck(work).await,
             Step::Backup(action) => self.backup_postcheck(work, action).await,
             Step::ProveBackup(action) => self.prove_postcheck(work, action).await,
-            Step::ShutDoor => self.shut_postcheck(work).await,
-            Step::MintCredential => {
-                minting::postcheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            Step::LockOut => self.lockout_postcheck(work).await,
+            Step::CreateLogin => {
+                temporary_login::postcheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
             }
-            Step::AdmitHolder => self.admit_postcheck(work).await,
+            Step::AdmitMigration => self.admit_postcheck(work).await,
             Step::CloseGrant => match self.kept_login(work) {
                 Some(login) => self.drop_postcheck(work, login).await,
                 None => self.close_postcheck(work).await,
             },
-            Step::OpenDoor => self.open_postcheck(work).await,
+            Step::Unlock => self.open_postcheck(work).await,
             Step::RestoreDatabase(action) => self.swap_postcheck(work, action).await,
         }
     }
@@ -138,7 +138,7 @@ where
     fn leaving<T>(&self, work: &Work, answer: T) -> T {
         let ours_next = matches!(
             Step::of(&work.action),
-            Ok(Step::ProveNoWriters | Step::Backup(_) | Step::ProveBackup(_) | Step::ShutDoor)
+            Ok(Step::ProveNoWriters | Step::Backup(_) | Step::ProveBackup(_) | Step::LockOut)
         );
         if !ours_next {
             self.leave();
@@ -153,7 +153,7 @@ where
         };
         let mut tried = self.try_out(&found, restores).await;
         if let Some(refusal) =
-            found.ledger().await.err().filter(|refusal| refusal.code == DatabaseCode::TwinDatabase)
+            found.fencing_rows().await.err().filter(|refusal| refusal.code == DatabaseCode::TwinDatabase)
         {
             tried.push(("recognise the database", Err(refusal)));
         }
@@ -169,7 +169,7 @@ where
 #[async_trait]
 impl<E: Dialect> DatabaseAdapter for LoginAdapter<E>
 where
-    Self: Admits + Opens + Shuts + Swaps + Checks + Shows,
+    Self: Admits + Opens + LocksOut + Swaps + Checks + Shows,
 {
     async fn precheck(&self, work: &Work) -> Precheck {
         let seen = match self.look(work).await {
@@ -185,7 +185,7 @@ where
         // If the first two fail, only an operator can go on; the others would undo the upgrade. All can be repeated.
         let repeats = matches!(
             Step::of(&work.action),
-            Ok(Step::CloseGrant | Step::OpenDoor | Step::Backup(_) | Step::ProveBackup(_))
+            Ok(Step::CloseGrant | Step::Unlock | Step::Backup(_) | Step::ProveBackup(_))
         );
         let mut give_up = None;
         loop {
@@ -247,7 +247,7 @@ where
         let found = self.find_current().await?;
         let mut on_primary = self.spec.clone();
         on_primary.instances = vec![found.instance().to_string()];
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         Ok(ServerFacts {
             replication: self.observe_replication(&found, None).await?,
             lockouts: repair::lockouts(commands, &self.name, &on_primary, &rows)?,
@@ -308,7 +308,7 @@ where
         Ok(lock_wait::report(&self.spec.name, blockers))
     }
 
-    async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
+    async fn migration_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
         let password = match self.account_of(work.me.as_str()) {
             // Windows vouches for it.
             Some(_) => SecretString::from(""),
@@ -325,7 +325,7 @@ where
     }
 
     async fn written_rows(&self, outputs: &BTreeMap<String, String>) -> Answer<WrittenRows> {
-        self.written_since_unlock(&self.find_answering(Purpose::Ledger).await?.0, outputs).await
+        self.written_since_unlock(&self.find_answering(Purpose::FencingTable).await?.0, outputs).await
     }
 
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {
@@ -356,7 +356,7 @@ where
     // The ledger answers whatever a restore made of the database's name.
     async fn look_group(&self, work: &Work) -> Answer<()> {
         let (found, _silent) = self.find_renamed(Purpose::Inspect).await?;
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         rows.may_act(&work.cluster, &self.name, &work.marks, work.token).map(drop)
     }
 
@@ -364,10 +364,11 @@ where
         if work.marks.newest(&self.name).is_none() {
             return self.look_group(work).await;
         }
-        let (found, _silent) = self.find_renamed(Purpose::Ledger).await?;
-        let found = Self::with_ledger(found).await?;
+        let (found, _silent) = self.find_renamed(Purpose::FencingTable).await?;
+        let found = Self::with_fencing_table(found).await?;
         // With nothing to write, no lock is needed.
-        if found.ledger().await?.may_act(&work.cluster, &self.name, &work.marks, work.token)?.is_none() {
+        if found.fencing_rows().await?.may_act(&work.cluster, &self.name, &work.marks, work.token)?.is_none()
+        {
             return Ok(());
         }
         let act = self.begin(&found).await?;
@@ -380,7 +381,7 @@ where
 
     async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure> {
         let found = self.find_to_start().await?;
-        let busy = found.ledger().await?.busy();
+        let busy = found.fencing_rows().await?.busy();
         // In the middle of an upgrade the schema may not be readable, and does not matter.
         let schema = if schema.is_empty() || !busy.is_empty() {
             None

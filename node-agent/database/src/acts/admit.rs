@@ -3,9 +3,9 @@
 use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
 use crate::{
     Answer, DatabaseCode,
-    adapter::step::other_holder,
+    adapter::step::other_migrating_node,
     lockout::{
-        ledger::{ActStatus, GrantRow, GrantState, LedgerRows},
+        fencing_table::{ActStatus, FencingRows, GrantRow, GrantState},
         principals::no_leak,
         sessions::{self, Sessions},
     },
@@ -17,7 +17,7 @@ use lockkeeper_core::plan::StepValue;
 use std::collections::BTreeSet;
 
 /// Who is let in.
-pub struct Holder<'h> {
+pub struct MigrationLogin<'h> {
     /// The login that is made for it.
     pub login: &'h str,
     /// What its secret is checked by.
@@ -34,7 +34,7 @@ pub trait Admits: Closes {
     /// Refuses when the holder could open the door by what it gets with the database.
     async fn harmless_owner(&self, found: &Self::Found) -> Answer<()>;
 
-    /// See [`Holder::usual_path`].
+    /// See [`MigrationLogin::usual_path`].
     async fn usual_path(&self, _found: &Self::Found) -> Answer<String> {
         Ok(String::new())
     }
@@ -46,7 +46,7 @@ pub trait Admits: Closes {
         work: &Work,
         found: &Self::Found,
         act: &Self::Act<'_>,
-        holder: Holder<'_>,
+        migration_login: MigrationLogin<'_>,
         row: &GrantRow,
     ) -> Answer<String>;
 
@@ -71,8 +71,8 @@ where
     pub(super) async fn admit_precheck(&self, work: &Work) -> Answer<Precheck> {
         self.verifier(work)?;
         let found = self.find().await?;
-        let rows = found.ledger().await?;
-        other_holder(&self.name, work)?;
+        let rows = found.fencing_rows().await?;
+        other_migrating_node(&self.name, work)?;
         let standing = rows.may_admit(&work.cluster, work.token)?;
         same_timeline(&rows, work, &found)?;
         self.harmless_owner(&found).await?;
@@ -86,15 +86,15 @@ where
 
     pub(super) async fn admit_perform(&self, work: &Work) -> Answer<()> {
         let verifier = self.verifier(work)?;
-        let member = other_holder(&self.name, work)?;
+        let member = other_migrating_node(&self.name, work)?;
         let login = self.login_of(work.token, &member)?;
         let found = self.find().await?;
         let writers = self.writers(&found).await?;
-        let judge = self.judge(found.login(), &writers, Some(&login));
-        sessions::nobody_appeared(found.session(), &self.spec.name, &judge).await?;
+        let classifier = self.session_classifier(found.login(), &writers, Some(&login));
+        sessions::nobody_appeared(found.session(), &self.spec.name, &classifier).await?;
         found.session().none_prepared(&self.spec.name).await?;
         let usual_path = self.usual_path(&found).await?;
-        let found = Self::with_ledger(found).await?;
+        let found = Self::with_fencing_table(found).await?;
         Box::pin(self.record_migration(work, &found)).await?;
         let act = self.begin(&found).await?;
         act.rows().may_admit(&work.cluster, work.token)?;
@@ -108,15 +108,16 @@ where
             timeline: found.timeline(),
             file: String::new(),
         };
-        let holder = Holder { login: &login, verifier, usual_path: &usual_path, writers: &writers };
-        let told = self.let_in(work, &found, &act, holder, &row).await?;
+        let migrating_node =
+            MigrationLogin { login: &login, verifier, usual_path: &usual_path, writers: &writers };
+        let told = self.let_in(work, &found, &act, migrating_node, &row).await?;
         act.put_grant(&row, &login).await?;
         act.finish(work, "admit-holder", &format!("{login} of {member}{told}")).await
     }
 
     pub(super) async fn admit_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let found = self.find().await?;
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet(
                 "the fencing table does not show the migration attempt as open".to_owned(),
@@ -128,7 +129,7 @@ where
     }
 
     /// Reads back that the holder may log in, and nobody else.
-    async fn admit_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
+    async fn admit_proof(&self, work: &Work, found: &Found<Self>, rows: &FencingRows) -> Answer<Done> {
         let login = self.login_in(rows, work)?;
         if !self.can_log_in(found, &login).await? {
             return Err(DatabaseCode::NotReturned.refuse(format!("{login} cannot log in")));
@@ -136,7 +137,7 @@ where
         let sorted = self.sorted(found, Some(&login)).await?;
         no_leak(&sorted)?;
         let member = rows.grant(&work.cluster, work.token).map(|row| row.member.clone()).unwrap_or_default();
-        let limit = E::holder_sessions(&self.spec)
+        let limit = E::migration_sessions(&self.spec)
             .map_or(String::new(), |limit| format!("at most {limit} sessions, "));
         let done = evidence::done(format!(
             "{}: migration attempt {} of {member} open on {}; {login} may log in, {limit}no other {} can \
@@ -153,20 +154,20 @@ where
     /// What is looked at again and again while the holder works: still the same primary, nobody else in it, and no other
     /// login that could enter.
     pub(super) async fn watch_grant(&self, work: &Work) -> Answer<()> {
-        let (found, _silent) = self.find_answering(Purpose::Ledger).await?;
-        let rows = found.ledger().await?;
+        let (found, _silent) = self.find_answering(Purpose::FencingTable).await?;
+        let rows = found.fencing_rows().await?;
         rows.may_admit(&work.cluster, work.token)?;
         same_timeline(&rows, work, &found)?;
         let login = self.login_in(&rows, work)?;
         Box::pin(self.record_sessions(work, &found, &login)).await?;
         let writers = self.writers(&found).await?;
-        let judge = self.judge(found.login(), &writers, Some(&login));
-        let visitors = sessions::visitors(found.session(), &self.spec.name, &judge).await?;
+        let classifier = self.session_classifier(found.login(), &writers, Some(&login));
+        let visitors = sessions::visitors(found.session(), &self.spec.name, &classifier).await?;
         if visitors.is_empty() && no_leak(&self.sorted(&found, Some(&login)).await?).is_ok() {
             return Ok(());
         }
         // Who froze and was overtaken would take its successor for a stranger, so the ledger is asked under its lock.
-        let found = Self::with_ledger(found).await?;
+        let found = Self::with_fencing_table(found).await?;
         let act = self.begin(&found).await?;
         act.rows().may_admit(&work.cluster, work.token)?;
         self.turn_out(work, &found, act, &login, &writers).await

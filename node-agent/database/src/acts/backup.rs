@@ -5,7 +5,7 @@ use crate::{
     Answer, DatabaseCode, Refusal,
     backup::{
         dump_of_copy::Make,
-        manifest::{FORMAT, Manifest, Proof, Reprinted, WriteMark},
+        manifest::{BackupVerification, FORMAT, Manifest, Reprinted, WriteMark},
         set::{BackupSet, Draft, set_aside},
     },
     shared::{blocking, evidence, purpose::Purpose},
@@ -77,7 +77,7 @@ pub trait Copies: Writes {
     async fn dump_copy(
         &self,
         _found: &Self::Found,
-        (set, _proof): (&BackupSet, &Proof),
+        (set, _proof): (&BackupSet, &BackupVerification),
         _directory: &Path,
         _scratch: &str,
     ) -> Answer<(Make, Proven)> {
@@ -111,7 +111,7 @@ where
 {
     pub(super) async fn backup_precheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Precheck> {
         let found = self.find().await?;
-        found.ledger().await?.nobody_else(&work.cluster)?;
+        found.fencing_rows().await?.nobody_else(&work.cluster)?;
         let directory = self.set_directory(action)?;
         if let Ok(Some(set)) = blocking(move || BackupSet::whole(&directory)).await
             && self.still_good(work, &set, &found).await.is_ok()
@@ -156,7 +156,7 @@ where
         }
         self.prove_quiet(&found, None, 1).await?;
         // An agent that was frozen meanwhile may have been overtaken.
-        found.ledger().await?.fresh(&work.cluster, work.token, "finish the backup")?;
+        found.fencing_rows().await?.fresh(&work.cluster, work.token, "finish the backup")?;
         let manifest = Manifest {
             format: FORMAT,
             set: action.set.clone(),
@@ -198,7 +198,7 @@ where
         {
             return Ok(Precheck::AlreadyDone(self.proof_done(&set, &proof)));
         }
-        self.find().await?.ledger().await?.nobody_else(&work.cluster)?;
+        self.find().await?.fencing_rows().await?.nobody_else(&work.cluster)?;
         Ok(Precheck::Ready { captured: String::new() })
     }
 
@@ -213,7 +213,7 @@ where
         // The comparison is only worth something if the live side did not move meanwhile, and a write explains a difference.
         self.still_good(work, &set, &found).await?;
         let Proven { told, content, reprinted } = proven?;
-        let proof = Proof {
+        let proof = BackupVerification {
             format: FORMAT,
             manifest: set.digest.clone(),
             rollout: work.rollout,
@@ -296,7 +296,7 @@ impl<E> LoginAdapter<E> {
         ]
     }
 
-    fn proof_done(&self, set: &BackupSet, proof: &Proof) -> Done {
+    fn proof_done(&self, set: &BackupSet, proof: &BackupVerification) -> Done {
         let (at, told) = (&proof.proven_at, proof.reprinted.told());
         evidence::done_with(
             format!("backup {} verified {at}: {}{told}", set.manifest.set, proof.evidence),

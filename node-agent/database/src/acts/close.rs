@@ -4,7 +4,7 @@ use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes, same_t
 use crate::{
     Answer, Refusal,
     lockout::{
-        ledger::{ActStatus, GrantState, LedgerRows},
+        fencing_table::{ActStatus, FencingRows, GrantState},
         sessions::{self, Sessions, Whom},
     },
     shared::{evidence, purpose::Purpose},
@@ -17,17 +17,17 @@ use std::collections::BTreeSet;
 #[async_trait]
 pub trait Closes: Writes {
     /// Keeps it out from now on, if this group made it.
-    async fn keep_holder_out(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<()>;
+    async fn keep_migration_out(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<()>;
 
     /// Drops it if this group made it, unless something would stop working without it. Answers what became of it.
-    async fn drop_holder(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<String>;
+    async fn drop_migration_login(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<String>;
 
     /// What is left of it, for people; none if it can still log in.
-    async fn left_of_holder(
+    async fn left_of_migration(
         &self,
         work: &Work,
         found: &Self::Found,
-        rows: &LedgerRows,
+        rows: &FencingRows,
         login: &str,
     ) -> Answer<Option<&'static str>>;
 
@@ -48,8 +48,8 @@ where
 {
     pub(super) async fn close_precheck(&self, work: &Work) -> Answer<Precheck> {
         // A dead instance must not keep the holder in the others.
-        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
-        let rows = found.ledger().await?;
+        let (found, silent) = self.find_answering(Purpose::FencingTable).await?;
+        let rows = found.fencing_rows().await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Precheck::Ready { captured: String::new() });
         }
@@ -66,17 +66,17 @@ where
 
     pub(super) async fn close_perform(&self, work: &Work) -> Answer<()> {
         // A dead instance must not keep the holder in; what may be going on there is judged afterwards.
-        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
+        let (found, silent) = self.find_answering(Purpose::FencingTable).await?;
         let all_answer = silent.is_empty();
         for refusal in silent {
             tracing::warn!(database = %self.name, %refusal, "the migration attempt is closed without this instance");
         }
-        let found = Self::with_ledger(found).await?;
+        let found = Self::with_fencing_table(found).await?;
         if all_answer && self.keep_login(work, &found).await? {
             return Ok(());
         }
         let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
-        let ended = self.end_holder_sessions(&found, &login).await?;
+        let ended = self.end_migration_sessions(&found, &login).await?;
         found.session().none_prepared(&self.spec.name).await?;
         self.settle(work, &found, &login, ended).await?;
         self.record_end_of_writing(work).await;
@@ -84,13 +84,14 @@ where
     }
 
     /// Ends every session of a login that is kept out; answers how many there were.
-    pub(super) async fn end_holder_sessions(&self, found: &Found<Self>, login: &str) -> Answer<usize> {
+    pub(super) async fn end_migration_sessions(&self, found: &Found<Self>, login: &str) -> Answer<usize> {
         // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
         let writers = BTreeSet::new();
-        let judge = self.judge(found.login(), &writers, Some(login));
+        let classifier = self.session_classifier(found.login(), &writers, Some(login));
         // The second reading is for a login to another database, which the server may not have shown.
         let samples = found.session().finish_logins(&self.spec.name).await?.max(2);
-        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, samples).await?;
+        let ended =
+            sessions::end(found.session(), &self.spec.name, &classifier, Whom::Migration, samples).await?;
         for seen in &ended {
             tracing::info!(database = %self.name, session = %seen, "session ended because the migration attempt was closed");
         }
@@ -98,8 +99,8 @@ where
     }
 
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
-        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
-        let rows = found.ledger().await?;
+        let (found, silent) = self.find_answering(Purpose::FencingTable).await?;
+        let rows = found.fencing_rows().await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet(
                 "the fencing table does not show the migration attempt as closed".to_owned(),
@@ -128,7 +129,7 @@ where
             return Ok(None);
         }
         let login = self.login_in(act.rows(), work)?;
-        self.keep_holder_out(work, &act, &login).await?;
+        self.keep_migration_out(work, &act, &login).await?;
         let row = act.rows().grant_in(work, GrantState::Closing, found.timeline());
         act.put_grant(&row, &login).await?;
         act.finish(work, "close-grant", &format!("{login} may not log in any more")).await?;
@@ -141,7 +142,7 @@ where
         if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
-        let kept = self.drop_holder(work, &act, login).await?;
+        let kept = self.drop_migration_login(work, &act, login).await?;
         let row = act.rows().grant_in(work, GrantState::Closed, found.timeline());
         act.put_grant(&row, login).await?;
         let detail = format!("{}{login} {kept}, {ended} sessions ended", Self::by_attempt(work));
@@ -153,11 +154,11 @@ where
         &self,
         work: &Work,
         found: &Found<Self>,
-        rows: &LedgerRows,
+        rows: &FencingRows,
         silent: &[Refusal],
     ) -> Answer<Done> {
         let login = self.login_in(rows, work)?;
-        let Some(kept) = self.left_of_holder(work, found, rows, &login).await? else {
+        let Some(kept) = self.left_of_migration(work, found, rows, &login).await? else {
             return self.kept_proof(work, found, &login).await;
         };
         let reading = self.prove_quiet(found, None, 1).await?;

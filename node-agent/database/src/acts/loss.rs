@@ -1,6 +1,6 @@
 //! What a rollback would lose, table by table: the server's counters now, less those when the database was unlocked.
 
-use super::{Change, Dialect, Found, LoginAdapter, Writes};
+use super::{Dialect, Found, LoginAdapter, RowChange, Writes};
 use crate::Answer;
 use lockkeeper_core::{observe::WrittenRows, plan::StepValue};
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ where
             // The database is still locked, so only a write that shows counts.
             let migrated = outputs.get(&StepValue::MigratedMark.of(&self.name)).map_or("", String::as_str);
             let change = self.change_since(found, migrated).await?;
-            let rows = if change == Change::Unknown { Some(0) } else { change.rows() };
+            let rows = if change == RowChange::Unknown { Some(0) } else { change.rows() };
             return Ok(WrittenRows { rows, ..WrittenRows::default() });
         };
         let rows = self.change_since(found, earlier).await?.rows();

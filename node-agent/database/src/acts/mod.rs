@@ -5,42 +5,42 @@ mod adapter;
 mod admit;
 mod backup;
 mod close;
+mod lock_out;
 pub(crate) mod lock_wait;
 mod loss;
-mod minting;
 mod open;
 mod quiet;
 mod record;
 pub(crate) mod repair;
 mod replication;
 mod server_copy;
-mod shut;
 mod stay;
 mod swap;
+mod temporary_login;
 mod trial_dump;
 mod watch;
 mod writes;
 
 pub use adapter::{Checks, Shows};
-pub use admit::{Admits, Holder};
+pub use admit::{Admits, MigrationLogin};
 pub use backup::{Copies, Made, Proven, no_copy};
 pub use close::Closes;
-pub use open::{Opens, Owed};
+pub use lock_out::LocksOut;
+pub use open::{Opens, RevokedAccess};
 pub use repair::Repair;
-pub use shut::Shuts;
 pub use swap::{Restoring, Swaps};
-pub use watch::{Watch, Watches};
-pub use writes::{Change, SCAN_LIMIT, SCAN_MAX, Writes};
+pub use watch::{SessionWatch, Watches};
+pub use writes::{RowChange, SCAN_LIMIT, SCAN_MAX, Writes};
 
 use crate::{
     Answer, DatabaseCode, Means, Refusal,
     backup::backups,
     lockout::{
-        ledger::{DoorRow, GrantRow, LedgerRows},
+        fencing_table::{FencingRows, GrantRow, LockoutRow},
+        grant_secrets::{GrantSecrets, Verifier},
         login::login_name,
-        mint::{GrantSecrets, Verifier},
         principals::{Connector, Sorted},
-        sessions::{Judge, Sessions},
+        sessions::{SessionClassifier, Sessions},
     },
     shared::{
         instance::{Instance, Login},
@@ -87,7 +87,7 @@ pub trait Dialect: Send + Sync + 'static {
     /// What the bytes of a set are of, if they are not the copy itself.
     const BYTES_OF: &'static str = "";
     /// What the session of whoever takes a copy is for; programs have sessions of their own.
-    const TAKES: Purpose = Purpose::Ledger;
+    const TAKES: Purpose = Purpose::FencingTable;
     /// The server's clock.
     const NOW: &'static str;
     /// Where the server's log stands, if it tells.
@@ -108,7 +108,7 @@ pub trait Dialect: Send + Sync + 'static {
     fn check(verifier: &str) -> Answer<&str>;
 
     /// How many sessions the holder may have at once, where the engine can limit them.
-    fn holder_sessions(spec: &DatabaseSpec) -> Option<u32> {
+    fn migration_sessions(spec: &DatabaseSpec) -> Option<u32> {
         Some(spec.access.connections())
     }
 }
@@ -145,7 +145,7 @@ pub trait Reached: Send + Sync {
     }
 
     /// What the ledger holds, read without a lock.
-    async fn ledger(&self) -> Answer<LedgerRows>;
+    async fn fencing_rows(&self) -> Answer<FencingRows>;
 
     /// The detail of the newest audit row of this `act`, database and rollout.
     async fn last_audited(&self, work: &Work, act: &str) -> Answer<Option<String>>;
@@ -158,13 +158,13 @@ pub trait Reached: Send + Sync {
 #[async_trait]
 pub trait Acting: Send + Sync {
     /// What the ledger held when the act began.
-    fn rows(&self) -> &LedgerRows;
+    fn rows(&self) -> &FencingRows;
 
     /// Writes a grant's row.
     async fn put_grant(&self, row: &GrantRow, login: &str) -> Answer<()>;
 
     /// Writes the group's door.
-    async fn put_door(&self, row: &DoorRow) -> Answer<()>;
+    async fn put_lockout(&self, row: &LockoutRow) -> Answer<()>;
 
     /// Writes the group's last effect and ends the act.
     async fn mark(self, group: &ClusterId, member: &str, mark: Mark) -> Answer<()>;
@@ -197,7 +197,7 @@ pub trait Reach: Send + Sync {
 
     /// The same for whoever acts, or proves an act.
     async fn find(&self) -> Answer<Self::Found> {
-        self.find_for(Purpose::Ledger).await
+        self.find_for(Purpose::FencingTable).await
     }
 
     /// The same for whoever is about to start the application: instances that do not answer do not matter.
@@ -216,7 +216,7 @@ pub trait Reach: Send + Sync {
     }
 
     /// Makes the ledger's database if it is missing: an act needs it.
-    async fn with_ledger(found: Self::Found) -> Answer<Self::Found> {
+    async fn with_fencing_table(found: Self::Found) -> Answer<Self::Found> {
         Ok(found)
     }
 
@@ -227,7 +227,7 @@ pub trait Reach: Send + Sync {
     async fn writers(&self, found: &Self::Found) -> Answer<BTreeSet<String>>;
 
     /// Everybody but ours who could enter now, sorted.
-    async fn sorted(&self, found: &Self::Found, holder: Option<&str>) -> Answer<Sorted>;
+    async fn sorted(&self, found: &Self::Found, migration_login: Option<&str>) -> Answer<Sorted>;
 
     /// What one of the operator's queries reads.
     async fn value(&self, found: &Self::Found, sql: &str) -> Answer<String>;
@@ -242,7 +242,7 @@ fn all<F>((found, silent): (F, Vec<Refusal>)) -> Answer<F> {
 }
 
 /// A grant lives on one timeline; after a fail-over a person judges what the new primary has.
-fn same_timeline(rows: &LedgerRows, work: &Work, found: &impl Reached) -> Answer<()> {
+fn same_timeline(rows: &FencingRows, work: &Work, found: &impl Reached) -> Answer<()> {
     let now = found.timeline();
     match rows.grant(&work.cluster, work.token) {
         Some(row) if row.timeline != now => Err(DatabaseCode::PrimaryChanged.refuse(format!(
@@ -273,15 +273,22 @@ impl<E> LoginAdapter<E> {
         }
     }
 
-    pub(super) fn judge<'a>(
+    pub(super) fn session_classifier<'a>(
         &'a self,
         login: &'a Login,
         writers: &'a BTreeSet<String>,
-        holder: Option<&'a str>,
-    ) -> Judge<'a> {
-        let service = holder.and(self.service_login());
+        migration_login: Option<&'a str>,
+    ) -> SessionClassifier<'a> {
+        let service = migration_login.and(self.service_login());
         let (infrastructure, confined_to) = (&self.spec.infrastructure, self.confined_to.as_deref());
-        Judge { admin: &login.user, holder, service, infrastructure, writers, confined_to }
+        SessionClassifier {
+            admin: &login.user,
+            migration_login,
+            service,
+            infrastructure,
+            writers,
+            confined_to,
+        }
     }
 
     /// Those of `connectors` that this adapter may lock out. An accepted superuser of the application counts as any other login.
@@ -301,8 +308,8 @@ impl<E> LoginAdapter<E> {
 
     /// The account that the cluster file declares for a member's grants, if any.
     pub(super) fn account_of(&self, member: &str) -> Option<&str> {
-        let mut holders = self.spec.access.holders.iter();
-        holders.find(|(name, _)| name.as_str() == member).map(|(_, account)| account.as_str())
+        let mut accounts = self.spec.access.migration_accounts.iter();
+        accounts.find(|(name, _)| name.as_str() == member).map(|(_, account)| account.as_str())
     }
 
     /// As whom `member` gets in under this grant.
@@ -314,7 +321,7 @@ impl<E> LoginAdapter<E> {
     }
 
     /// The same for this step's grant, whose member the ledger knows from the moment in which it could get in.
-    pub(super) fn login_in(&self, rows: &LedgerRows, work: &Work) -> Answer<String> {
+    pub(super) fn login_in(&self, rows: &FencingRows, work: &Work) -> Answer<String> {
         self.login_of(work.token, rows.grant(&work.cluster, work.token).map_or("", |row| &row.member))
     }
 

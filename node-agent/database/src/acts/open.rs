@@ -4,8 +4,8 @@ use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode,
     lockout::{
-        captured::is_shut,
-        ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
+        captured::is_locked_out,
+        fencing_table::{ActStatus, FencingRows, LockoutRow, LockoutState},
     },
     shared::evidence,
 };
@@ -14,7 +14,7 @@ use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
 
 /// What a door has to give back, in the words of the engine's people.
-pub struct Owed {
+pub struct RevokedAccess {
     /// Who or what is still kept out.
     pub missing: Vec<String>,
     /// All of it, as it is when the door is open.
@@ -31,7 +31,12 @@ pub struct Owed {
 #[async_trait]
 pub trait Opens: Writes {
     /// Looks what is to be given back, and what of it is missing.
-    async fn owed(&self, work: &Work, found: &Self::Found, rows: &LedgerRows) -> Answer<Owed>;
+    async fn revoked_access(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        rows: &FencingRows,
+    ) -> Answer<RevokedAccess>;
 
     /// Gives it back, if the group keeps the door shut. Answers what the ledger keeps of it, and what the audit has to say.
     async fn give_back(
@@ -41,18 +46,18 @@ pub trait Opens: Writes {
         missing: Vec<String>,
     ) -> Answer<(String, String)>;
 
-    /// Takes back `Shuts::stop_jobs`.
+    /// Takes back `LocksOut::stop_jobs`.
     async fn start_jobs(&self, _found: &Self::Found) -> Answer<()> {
         Ok(())
     }
 
-    /// The clients that the server has refused since `Shuts::log_position`; none if there were none, or it does not tell.
+    /// The clients that the server has refused since `LocksOut::log_position`; none if there were none, or it does not tell.
     async fn refused_since(&self, _found: &Self::Found, _position: &str) -> Option<String> {
         None
     }
 
     /// What was captured, read back; what the ledger holds beyond it is in the evidence.
-    fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String>;
+    fn read_back(work: &Work, rows: &FencingRows) -> Answer<String>;
 }
 
 impl<E: Dialect> LoginAdapter<E>
@@ -61,43 +66,43 @@ where
 {
     pub(super) async fn open_precheck(&self, work: &Work) -> Answer<Precheck> {
         let found = self.find().await?;
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         let standing = rows.may_open(&work.cluster, work.token)?;
-        let owed = self.owed(work, &found, &rows).await?;
-        if owed.missing.is_empty() && standing == ActStatus::Again {
+        let revoked = self.revoked_access(work, &found, &rows).await?;
+        if revoked.missing.is_empty() && standing == ActStatus::Again {
             return Ok(Precheck::AlreadyDone(self.open_proof(work, &found, &rows).await?));
         }
         // A door found open is not enough: a statement that shuts it may still be under way. The ledger is shown this
         // token, so that the late one is refused.
-        if !is_shut(work, &rows) && !owed.missing.is_empty() {
+        if !is_locked_out(work, &rows) && !revoked.missing.is_empty() {
             // What somebody else took is not ours to give.
             return Ok(Precheck::Mismatch {
-                expected: format!("a database lockout by this group, or {}", owed.open),
-                found: format!("no database lockout by this group, and {}", owed.kept_out),
+                expected: format!("a database lockout by this group, or {}", revoked.open),
+                found: format!("no database lockout by this group, and {}", revoked.kept_out),
             });
         }
         Ok(Precheck::Ready { captured: String::new() })
     }
 
     pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
-        let found = Self::with_ledger(self.find().await?).await?;
+        let found = Self::with_fencing_table(self.find().await?).await?;
         Box::pin(self.record_unlock(work, &found)).await?;
         let act = self.begin(&found).await?;
         if act.rows().may_open(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
-        let missing = self.owed(work, &found, act.rows()).await?.missing;
-        if !is_shut(work, act.rows()) && !missing.is_empty() {
-            return Err(DatabaseCode::DoorNotShut
+        let missing = self.revoked_access(work, &found, act.rows()).await?.missing;
+        if !is_locked_out(work, act.rows()) && !missing.is_empty() {
+            return Err(DatabaseCode::NotLockedOut
                 .refuse("this group has not locked out the database, so there is nothing to unlock"));
         }
         let (captured, detail) = self.give_back(work, &act, missing).await?;
         // Before the ledger says that the step is done, so that no crash leaves them stopped.
         self.start_jobs(&found).await?;
-        act.put_door(&DoorRow {
+        act.put_lockout(&LockoutRow {
             group: work.cluster.clone(),
             token: work.token,
-            state: DoorState::Open,
+            state: LockoutState::Open,
             captured,
             live: String::new(),
         })
@@ -107,7 +112,7 @@ where
 
     pub(super) async fn open_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let found = self.find().await?;
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet(
                 "the fencing table does not show the database as unlocked".to_owned(),
@@ -116,13 +121,13 @@ where
         Ok(Postcheck::Proven(self.open_proof(work, &found, &rows).await?))
     }
 
-    async fn open_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
-        let owed = self.owed(work, found, rows).await?;
-        if !owed.missing.is_empty() {
-            return Err(DatabaseCode::NotReturned.refuse(owed.still));
+    async fn open_proof(&self, work: &Work, found: &Found<Self>, rows: &FencingRows) -> Answer<Done> {
+        let revoked = self.revoked_access(work, found, rows).await?;
+        if !revoked.missing.is_empty() {
+            return Err(DatabaseCode::NotReturned.refuse(revoked.still));
         }
         let (name, token) = (&self.spec.name, work.token);
-        let mut told = format!("database {name} unlocked with token {token}: {}", owed.given);
+        let mut told = format!("database {name} unlocked with token {token}: {}", revoked.given);
         if let Some(position) = work.inputs.get(&StepValue::LogPosition.of(&self.name))
             && let Some(refused) = self.refused_since(found, position).await
         {

@@ -4,7 +4,7 @@
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode,
-    lockout::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
+    lockout::sessions::{self, ClassifiedSessions, DatabaseSession, SAMPLE_GAP, SAMPLES, Whom, told},
     shared::evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
@@ -17,7 +17,7 @@ where
     pub(super) async fn quiet_precheck(&self, work: &Work) -> Answer<Precheck> {
         if !work.permitted.is_empty() || !self.spec.access.poolers.is_empty() {
             let found = self.find().await?;
-            let (given_up, others) = self.strangers(work, &found, None).await?;
+            let (given_up, others) = self.unknown_clients(work, &found, None).await?;
             if others.is_empty() && !given_up.is_empty() {
                 return Ok(Precheck::Ready { captured: String::new() });
             }
@@ -32,7 +32,7 @@ where
             other => return other.map(Postcheck::Proven),
         };
         // A timer has come since the sessions were ended. It leaves by itself, or the lockout ends what its pooler keeps.
-        let (may_end, others) = self.strangers(work, &self.find().await?, None).await?;
+        let (may_end, others) = self.unknown_clients(work, &self.find().await?, None).await?;
         Ok(if others.is_empty() && !may_end.is_empty() {
             Postcheck::Proven(evidence::done(format!(
                 "{}: only {} sessions that the lockout may end",
@@ -48,16 +48,16 @@ where
     pub(super) async fn quiet_perform(&self, work: &Work) -> Answer<()> {
         let found = self.find().await?;
         let writers = self.writers(&found).await?;
-        let judge = self.judge(found.login(), &writers, None);
+        let classifier = self.session_classifier(found.login(), &writers, None);
         let whom = Whom::From(&work.permitted);
-        for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
+        for seen in sessions::end(found.session(), &self.spec.name, &classifier, whom, 1).await? {
             tracing::info!(database = %self.name, session = %seen, "session ended because its address was excluded");
         }
         if self.spec.access.poolers.is_empty() {
             return Ok(());
         }
         let whom = Whom::IdleFrom(&self.spec.access.poolers);
-        for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
+        for seen in sessions::end(found.session(), &self.spec.name, &classifier, whom, 1).await? {
             tracing::info!(database = %self.name, session = %seen, "idle pooler session ended");
         }
         Ok(())
@@ -65,24 +65,24 @@ where
 
     /// Strangers that are there now: those that may be ended, because a person gave up their address or a pooler keeps them
     /// for nobody, and all others.
-    pub(super) async fn strangers(
+    pub(super) async fn unknown_clients(
         &self,
         work: &Work,
         found: &Found<Self>,
-        holder: Option<&str>,
+        migration_login: Option<&str>,
     ) -> Answer<(Vec<DatabaseSession>, Vec<DatabaseSession>)> {
         let writers = self.writers(found).await?;
-        let judge = self.judge(found.login(), &writers, holder);
-        let reading = sessions::read(found.session(), &self.spec.name, &judge).await?;
+        let classifier = self.session_classifier(found.login(), &writers, migration_login);
+        let reading = sessions::read(found.session(), &self.spec.name, &classifier).await?;
         let may_end = |seen: &DatabaseSession| {
             seen.is_from(&work.permitted) || seen.is_idle_from(&self.spec.access.poolers)
         };
-        Ok(reading.strangers.into_iter().partition(may_end))
+        Ok(reading.unknown_clients.into_iter().partition(may_end))
     }
 
     async fn prove_no_writers(&self, work: &Work) -> Answer<Done> {
         let found = self.find().await?;
-        found.ledger().await?;
+        found.fencing_rows().await?;
         let (samples, checks) = if work.inputs.contains_key(LOCKOUT_FOLLOWS) {
             (1, "before the lockout".to_owned())
         } else {
@@ -103,11 +103,11 @@ where
     pub(crate) async fn prove_quiet(
         &self,
         found: &Found<Self>,
-        holder: Option<&str>,
+        migration_login: Option<&str>,
         samples: u32,
-    ) -> Answer<Reading> {
+    ) -> Answer<ClassifiedSessions> {
         let writers = self.writers(found).await?;
-        let judge = self.judge(found.login(), &writers, holder);
-        sessions::prove_quiet(found.session(), &self.spec.name, &judge, samples).await
+        let classifier = self.session_classifier(found.login(), &writers, migration_login);
+        sessions::prove_quiet(found.session(), &self.spec.name, &classifier, samples).await
     }
 }

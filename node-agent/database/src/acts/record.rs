@@ -1,11 +1,11 @@
 //! Accounts for every moment from the backup to the unlock or the restore: did anybody but the migration write?
 //!
 //! That time is a chain of periods. While nobody should write, a period begins with a baseline, and any change counts. While the
-//! migration or a restore writes, only a [`Watch`] can tell. A period's readings are taken before those that end the previous one, so
+//! migration or a restore writes, only a [`SessionWatch`] can tell. A period's readings are taken before those that end the previous one, so
 //! no write falls between them. The record is kept in the fencing table's audit, where any agent can continue it after a crash.
 
-use super::{Acting, Change, Dialect, Found, LoginAdapter, Reach, Reached, Watch, Watches, Writes};
-use crate::{Answer, DatabaseCode, lockout::captured::is_shut, shared::evidence};
+use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, RowChange, SessionWatch, Watches, Writes};
+use crate::{Answer, DatabaseCode, lockout::captured::is_locked_out, shared::evidence};
 use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{
     ids::Token,
@@ -29,7 +29,7 @@ struct Record {
     others: OtherWrites,
     /// [`Writes::standing`] at the start of this period; empty if there is none.
     baseline: String,
-    watch: Option<Watch>,
+    watch: Option<SessionWatch>,
     /// [`Watches::activity`] at the start of this period, if the watch has lasted since.
     activity: Option<String>,
     /// The token of the lockout that was lifted last, and the outputs of its unlock.
@@ -69,7 +69,7 @@ where
         if !is_watched(work) {
             return Ok(());
         }
-        let found = Self::with_ledger(self.find().await?).await?;
+        let found = Self::with_fencing_table(self.find().await?).await?;
         let watch = self.load_record(work, &found).await?.watch;
         let record = Record { watch, baseline: self.baseline(&found).await?, ..Record::default() };
         self.store_unwatched(work, &found, record).await
@@ -124,10 +124,12 @@ where
     /// Before the unlock: stores the baseline from which a rollback counts its loss. A repeated step keeps the first one, because
     /// some logins may be unlocked already.
     pub(super) async fn record_unlock(&self, work: &Work, found: &Found<Self>) -> Answer<()> {
-        let rows = found.ledger().await?;
+        let rows = found.fencing_rows().await?;
         // A refusal is left to the unlock itself.
-        let unlocks = is_shut(work, &rows) && rows.may_open(&work.cluster, work.token).is_ok();
-        let Some(lockout) = rows.door(&work.cluster).filter(|_| unlocks).map(|door| door.token) else {
+        let unlocks = is_locked_out(work, &rows) && rows.may_open(&work.cluster, work.token).is_ok();
+        let Some(lockout) =
+            rows.lockout(&work.cluster).filter(|_| unlocks).map(|lockout_row| lockout_row.token)
+        else {
             return Ok(());
         };
         let mut record = self.load_record(work, found).await?;
@@ -167,7 +169,7 @@ where
 
     /// Directly before a restore changes the live database, which may be hours after the loss was counted. Refuses if a write would
     /// be lost. Returns the watch, which has to go on in the restored database.
-    pub(crate) async fn record_swap(&self, work: &Work, found: &Found<Self>) -> Answer<Option<Watch>> {
+    pub(crate) async fn record_swap(&self, work: &Work, found: &Found<Self>) -> Answer<Option<SessionWatch>> {
         if !is_watched(work) {
             return Ok(None);
         }
@@ -193,12 +195,12 @@ where
 
     /// Adds what the record says to a step's result.
     pub(super) async fn with_record(&self, work: &Work, found: &Found<Self>, mut done: Done) -> Answer<Done> {
-        let unlocks = matches!(work.action, Action::OpenDoor(_));
+        let unlocks = matches!(work.action, Action::Unlock(_));
         if !unlocks && !is_watched(work) {
             return Ok(done);
         }
         let record = self.load_record(work, found).await?;
-        if matches!(work.action, Action::ShutDoor(_)) {
+        if matches!(work.action, Action::LockOut(_)) {
             // An unlock that was handed out and never reported has left no baseline in the log.
             let is_covered = record.unlock.is_none() || record.others == OtherWrites::None;
             let loss = if is_covered { "0" } else { super::writes::UNCOUNTED };
@@ -237,26 +239,26 @@ where
             Some(watch) => or_unknown(self.activity(found, watch).await.map(Some), None)?,
             None => None,
         };
-        let change = or_unknown(self.change_since(found, &record.baseline).await, Change::Unknown)?;
+        let change = or_unknown(self.change_since(found, &record.baseline).await, RowChange::Unknown)?;
         if writer == Writer::Ours {
             record.baseline.clear();
-        } else if change != Change::Rows(0) {
+        } else if change != RowChange::Rows(0) {
             record.baseline = self.baseline(found).await?;
         }
         let unknown =
             || OtherWrites::Unknown("writes could not be counted for a part of the lockout".to_owned());
         let result = match (change, &record.watch, std::mem::replace(&mut record.activity, activity)) {
-            (Change::Rows(0), ..) => OtherWrites::None,
-            (Change::Rows(rows), ..) => OtherWrites::Seen(format!(
+            (RowChange::Rows(0), ..) => OtherWrites::None,
+            (RowChange::Rows(rows), ..) => OtherWrites::Seen(format!(
                 "{rows} rows were written during the lockout, not by the migration"
             )),
-            (Change::Uncounted, ..) => {
+            (RowChange::Uncounted, ..) => {
                 OtherWrites::Seen("tables were changed during the lockout, not by the migration".to_owned())
             }
-            (Change::Unknown, Some(watch), Some(earlier)) => {
+            (RowChange::Unknown, Some(watch), Some(earlier)) => {
                 or_unknown(self.written_under(work, found, watch, &earlier).await, unknown())?
             }
-            (Change::Unknown, ..) => unknown(),
+            (RowChange::Unknown, ..) => unknown(),
         };
         record.others = std::mem::take(&mut record.others).and(result);
         Ok(())
@@ -323,7 +325,7 @@ where
         found: &'f Found<Self>,
     ) -> Answer<<Self as Reach>::Act<'f>> {
         let act = self.begin(found).await?;
-        if matches!(work.action, Action::AdmitHolder(_) | Action::UpgradeDatabase(_)) {
+        if matches!(work.action, Action::AdmitMigration(_) | Action::UpgradeDatabase(_)) {
             act.rows().may_admit(&work.cluster, work.token)?;
         } else {
             act.rows().nobody_else(&work.cluster)?;
@@ -335,7 +337,7 @@ where
 
 async fn finish(act: impl Acting, work: &Work, record: &Record) -> Answer<()> {
     let text = serde_json::to_string(record).map_err(|error| {
-        DatabaseCode::Ledger.refuse(format!("the record of writes cannot be stored: {error}"))
+        DatabaseCode::FencingTable.refuse(format!("the record of writes cannot be stored: {error}"))
     })?;
     act.finish(work, WRITE_RECORD, &text).await
 }

@@ -5,7 +5,7 @@
 use crate::{
     Answer,
     lockout::{
-        ledger::{DoorRow, DoorState, GrantRow, GrantState, LedgerRows},
+        fencing_table::{FencingRows, GrantRow, GrantState, LockoutRow, LockoutState},
         login::login_name,
     },
 };
@@ -20,7 +20,7 @@ pub struct Repair {
     /// Removes the temporary login of an attempt.
     pub remove_login: fn(&DatabaseSpec, &GrantRow, &str) -> String,
     /// Unlocks the database.
-    pub unlock: fn(&DatabaseName, &DatabaseSpec, &DoorRow) -> Answer<String>,
+    pub unlock: fn(&DatabaseName, &DatabaseSpec, &LockoutRow) -> Answer<String>,
 }
 
 /// The lockouts in force. The first instance of `spec` is the primary.
@@ -28,22 +28,22 @@ pub(super) fn lockouts(
     Repair { remove_login, unlock }: Repair,
     name: &DatabaseName,
     spec: &DatabaseSpec,
-    rows: &LedgerRows,
+    rows: &FencingRows,
 ) -> Answer<Vec<LockoutFacts>> {
-    let describe = |door: &DoorRow| -> Answer<LockoutFacts> {
-        let attempts = || rows.grants.iter().filter(|attempt| attempt.group == door.group);
+    let describe = |lockout: &LockoutRow| -> Answer<LockoutFacts> {
+        let attempts = || rows.grants.iter().filter(|attempt| attempt.group == lockout.group);
         let logins = attempts().filter(|attempt| attempt.is_not_closed()).map(|attempt| {
             login_name(name, attempt.token).map(|login| (login.clone(), remove_login(spec, attempt, &login)))
         });
         Ok(LockoutFacts {
-            group: door.group.clone(),
-            token: door.token,
+            group: lockout.group.clone(),
+            token: lockout.token,
             ended: attempts().filter(|attempt| has_ended(attempt)).map(|attempt| attempt.token).max(),
             logins: logins.collect::<Answer<_>>()?,
-            unlock: unlock(name, spec, door)?,
+            unlock: unlock(name, spec, lockout)?,
         })
     };
-    rows.doors.iter().filter(|door| door.state != DoorState::Open).map(describe).collect()
+    rows.lockouts.iter().filter(|lockout| lockout.state != LockoutState::Open).map(describe).collect()
 }
 
 fn has_ended(attempt: &GrantRow) -> bool {

@@ -4,7 +4,7 @@ use super::{Found, LoginAdapter, Reach, Reached};
 use crate::{
     Answer, DatabaseCode,
     adapter::step::Step,
-    lockout::ledger::{DoorState, GrantState, LedgerRows},
+    lockout::fencing_table::{FencingRows, GrantState, LockoutState},
 };
 use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{
@@ -25,7 +25,7 @@ where
     ) -> Answer<Option<Replication>> {
         // Read first, so that the position covers it.
         let fence = match group {
-            Some(group) => fence(&found.ledger().await?, group),
+            Some(group) => fence(&found.fencing_rows().await?, group),
             None => Fence::default(),
         };
         let Some(seen) = Reach::replication(self, found).await? else { return Ok(None) };
@@ -40,7 +40,7 @@ where
     /// Adds where the effect of a step is in the primary's log.
     pub(super) async fn with_position(&self, work: &Work, mut done: Done) -> Answer<Done> {
         if self.history.is_none()
-            || matches!(Step::of(&work.action)?, Step::MintCredential | Step::AdmitHolder | Step::Backup(_))
+            || matches!(Step::of(&work.action)?, Step::CreateLogin | Step::AdmitMigration | Step::Backup(_))
         {
             return Ok(done);
         }
@@ -65,12 +65,12 @@ impl<E> LoginAdapter<E> {
     }
 }
 
-fn fence(rows: &LedgerRows, group: &ClusterId) -> Fence {
+fn fence(rows: &FencingRows, group: &ClusterId) -> Fence {
     let attempts = || rows.grants.iter().filter(|row| row.group == *group);
     let ended = attempts().filter(|row| matches!(row.state, GrantState::Closing | GrantState::Closed));
     Fence {
-        door: rows.door(group).map(|door| door.token),
-        locked: rows.door(group).is_some_and(|door| door.state == DoorState::Shut),
+        lockout: rows.lockout(group).map(|lockout| lockout.token),
+        locked: rows.lockout(group).is_some_and(|lockout| lockout.state == LockoutState::Locked),
         attempt: attempts().map(|row| row.token).max(),
         ended: ended.map(|row| row.token).max(),
         open: attempts().filter(|row| row.is_not_closed()).map(|row| row.token).collect(),

@@ -4,10 +4,10 @@ use super::{Copies, Dialect, Found, LoginAdapter, Reach, Reached};
 use crate::{
     Answer, DatabaseCode,
     backup::{
-        manifest::Proof,
+        manifest::BackupVerification,
         set::{BackupSet, Draft},
     },
-    lockout::ledger::parse_token,
+    lockout::fencing_table::parse_token,
     shared::{blocking, purpose::Purpose},
 };
 use lockkeeper_core::{
@@ -83,7 +83,7 @@ where
         let found = self.find_answering(Purpose::Restore).await?.0;
         let scratch = self.database_for("scratch", set.manifest.token);
         let (make, proven) = self.dump_copy(&found, (set, &proof), &draft.directory, &scratch).await?;
-        let proof = Proof {
+        let proof = BackupVerification {
             content: proven.content,
             reprinted: proven.reprinted,
             evidence: proven.told,

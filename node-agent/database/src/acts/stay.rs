@@ -5,7 +5,7 @@ use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_t
 use crate::{
     Answer, DatabaseCode,
     lockout::{
-        ledger::{GrantState, LedgerRows},
+        fencing_table::{FencingRows, GrantState},
         sessions::{self, Sessions},
     },
     shared::{evidence, purpose::Purpose},
@@ -51,7 +51,7 @@ where
     /// Of a closed grant whose login still gets in: the proof that this is meant, and that nobody else is there.
     pub(super) async fn kept_proof(&self, work: &Work, found: &Found<Self>, login: &str) -> Answer<Done> {
         if !self.stays(work) {
-            return Err(DatabaseCode::DoorLeaks
+            return Err(DatabaseCode::LockoutLeaks
                 .refuse(format!("{login} can log in although its migration attempt is closed")));
         }
         let reading = self.prove_quiet(found, Some(login), 1).await?;
@@ -67,18 +67,20 @@ where
 
     /// The same work under the token of the grant that `login` was made for. Only that login is touched, so a late attempt harms
     /// nobody.
-    fn as_grant(&self, work: &Work, rows: &LedgerRows, login: &str) -> Answer<Work> {
+    fn as_grant(&self, work: &Work, rows: &FencingRows, login: &str) -> Answer<Work> {
         let mut ours = rows.grants.iter().filter(|row| row.group == work.cluster);
         let row = ours.find(|row| self.login_of(row.token, &row.member).is_ok_and(|made| made == login));
-        let unknown =
-            || DatabaseCode::Ledger.refuse(format!("the fencing table has no migration attempt of {login}"));
+        let unknown = || {
+            DatabaseCode::FencingTable
+                .refuse(format!("the fencing table has no migration attempt of {login}"))
+        };
         Ok(Work { token: row.ok_or_else(unknown)?.token, ..work.clone() })
     }
 
     pub(super) async fn drop_precheck(&self, work: &Work, login: &str) -> Answer<Precheck> {
         // Whether it was dropped as well as locked out does not show, and doing it again does no harm.
-        let found = self.find_answering(Purpose::Ledger).await?.0;
-        let rows = found.ledger().await?;
+        let found = self.find_answering(Purpose::FencingTable).await?.0;
+        let rows = found.fencing_rows().await?;
         if self.failed_over_since_backup() && !rows.granted_in(&work.cluster, work.rollout) {
             return Ok(Precheck::AlreadyDone(evidence::done(format!(
                 "{login} never reached the present primary"
@@ -89,21 +91,21 @@ where
     }
 
     pub(super) async fn drop_perform(&self, work: &Work, login: &str) -> Answer<()> {
-        let found = self.find_answering(Purpose::Ledger).await?.0;
+        let found = self.find_answering(Purpose::FencingTable).await?.0;
         let act = self.begin(&found).await?;
         let grant = self.as_grant(work, act.rows(), login)?;
-        self.keep_holder_out(&grant, &act, login).await?;
+        self.keep_migration_out(&grant, &act, login).await?;
         act.finish(work, "close-grant", &format!("{login} may not log in any more")).await?;
-        let ended = self.end_holder_sessions(&found, login).await?;
+        let ended = self.end_migration_sessions(&found, login).await?;
         let act = self.begin(&found).await?;
-        let left = self.drop_holder(&grant, &act, login).await?;
+        let left = self.drop_migration_login(&grant, &act, login).await?;
         act.finish(work, "stay-ended", &format!("{login} {left}, {ended} sessions ended")).await
     }
 
     pub(super) async fn drop_postcheck(&self, work: &Work, login: &str) -> Answer<Postcheck> {
-        let found = self.find_answering(Purpose::Ledger).await?.0;
-        let rows = found.ledger().await?;
-        let left = self.left_of_holder(&self.as_grant(work, &rows, login)?, &found, &rows, login).await?;
+        let found = self.find_answering(Purpose::FencingTable).await?.0;
+        let rows = found.fencing_rows().await?;
+        let left = self.left_of_migration(&self.as_grant(work, &rows, login)?, &found, &rows, login).await?;
         Ok(match (left, found.session().of_login(login).await?.first()) {
             (None, _) => Postcheck::NotYet(format!("{login} can still log in")),
             (Some(_), Some(session)) => Postcheck::NotYet(format!("{login} has a session: {session}")),

@@ -4,10 +4,10 @@
 use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Writes, all};
 use crate::{
     Answer, DatabaseAdapter, DatabaseCode, FailedDatabase,
-    adapter::left::judged,
-    backup::{manifest::Proof, set::BackupSet},
+    adapter::left::with_schema_version,
+    backup::{manifest::BackupVerification, set::BackupSet},
     lockout::{
-        ledger::{ActStatus, DoorRow, DoorState},
+        fencing_table::{ActStatus, LockoutRow, LockoutState},
         principals::no_leak,
     },
     shared::{blocking, evidence, purpose::Purpose},
@@ -21,7 +21,13 @@ use lockkeeper_core::plan::{StepValue, action::DatabaseAction};
 pub trait Swaps: Copies {
     /// Does it, proof included, and writes it down by a [`Restoring`]. An earlier life may have crashed anywhere in it. It calls
     /// `record_swap` before it changes the live database.
-    async fn swap(&self, work: &Work, found: Self::Found, set: &BackupSet, proof: Proof) -> Answer<()>;
+    async fn swap(
+        &self,
+        work: &Work,
+        found: Self::Found,
+        set: &BackupSet,
+        proof: BackupVerification,
+    ) -> Answer<()>;
 
     /// Whether [`Swaps::after_swap`] has nothing to do.
     async fn is_finished(&self, _found: &Self::Found, _work: &Work) -> Answer<bool> {
@@ -38,7 +44,7 @@ pub trait Swaps: Copies {
         &self,
         _found: &Self::Found,
         _set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
     ) -> Answer<Vec<String>> {
         Ok(proof.reprinted.otherwise.clone())
     }
@@ -62,7 +68,7 @@ pub struct Restoring<'f, A: Reach + 'f> {
     /// Holds the lock.
     pub act: A::Act<'f>,
     /// The door as the ledger gets it.
-    pub door: DoorRow,
+    pub lockout: LockoutRow,
 }
 
 impl<'f, A: Reach> Restoring<'f, A> {
@@ -72,14 +78,17 @@ impl<'f, A: Reach> Restoring<'f, A> {
         if act.rows().may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(None);
         }
-        let never = || DatabaseCode::DoorNotShut.refuse("this group never locked out the database");
-        let door = act.rows().door(&work.cluster).cloned().ok_or_else(never)?;
-        Ok(Some(Self { act, door: DoorRow { token: work.token, state: DoorState::Shut, ..door } }))
+        let never = || DatabaseCode::NotLockedOut.refuse("this group never locked out the database");
+        let lockout = act.rows().lockout(&work.cluster).cloned().ok_or_else(never)?;
+        Ok(Some(Self {
+            act,
+            lockout: LockoutRow { token: work.token, state: LockoutState::Locked, ..lockout },
+        }))
     }
 
     /// Writes that the set is restored, and ends the act.
     pub async fn finish(self, work: &Work, failed: &str) -> Answer<()> {
-        self.act.put_door(&self.door).await?;
+        self.act.put_lockout(&self.lockout).await?;
         self.act.finish(work, "restore-database", &format!("{failed} is kept")).await
     }
 }
@@ -115,7 +124,7 @@ where
         let checked = set.clone();
         blocking(move || checked.verify()).await?;
         let found = all(self.find_renamed(Purpose::Restore).await?)?;
-        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::Again {
+        if found.fencing_rows().await?.may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
         self.refuse_loss(work, &found).await?;
@@ -135,8 +144,8 @@ where
     async fn restored(&self, work: &Work, action: &DatabaseAction) -> Answer<Option<Done>> {
         let set = self.set_of(work, action)?;
         let proof = set.proven_in(work.rollout)?;
-        let found = all(self.find_renamed(Purpose::Ledger).await?)?;
-        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::New
+        let found = all(self.find_renamed(Purpose::FencingTable).await?)?;
+        if found.fencing_rows().await?.may_restore(&work.cluster, work.token)? == ActStatus::New
             || !self.is_finished(&found, work).await?
         {
             return Ok(None);
@@ -154,11 +163,16 @@ where
             done => done?,
         };
         let done = self.with_record(work, &found, done).await?;
-        Ok(Some(judged(self, &self.name, work, done).await))
+        Ok(Some(with_schema_version(self, &self.name, work, done).await))
     }
 
     /// Reads the restored database once more, under its own name: while the door is shut it holds what the set holds.
-    async fn swap_proof(&self, found: &Found<Self>, set: &BackupSet, proof: &Proof) -> Answer<Done> {
+    async fn swap_proof(
+        &self,
+        found: &Found<Self>,
+        set: &BackupSet,
+        proof: &BackupVerification,
+    ) -> Answer<Done> {
         no_leak(&self.sorted(found, None).await?)?;
         let (content, proven, held) = self.holds(found, proof).await?;
         if content != proven {

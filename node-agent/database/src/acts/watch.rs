@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// A watch that has begun.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Watch {
+pub struct SessionWatch {
     /// Logins that cannot write now, or whose writes the server counts.
     pub covered: BTreeSet<String>,
     /// Logins of which only the sessions can be seen.
@@ -31,18 +31,18 @@ pub trait Watches: Reach {
     async fn uncovered(&self, found: &Self::Found, logins: BTreeSet<String>) -> Answer<BTreeSet<String>>;
 
     /// Begins to watch `logins`.
-    async fn begin_watch(&self, act: &Self::Act<'_>, logins: BTreeSet<String>) -> Answer<Watch>;
+    async fn begin_watch(&self, act: &Self::Act<'_>, logins: BTreeSet<String>) -> Answer<SessionWatch>;
 
     /// Reverts what that has changed. It can be repeated.
-    async fn end_watch(&self, work: &Work, act: &Self::Act<'_>, watch: &Watch) -> Answer<()>;
+    async fn end_watch(&self, work: &Work, act: &Self::Act<'_>, watch: &SessionWatch) -> Answer<()>;
 
     /// Ends the sessions of covered logins, where beginning and end of a watch take effect at login.
-    async fn disconnect(&self, _found: &Self::Found, _watch: &Watch) -> Answer<()> {
+    async fn disconnect(&self, _found: &Self::Found, _watch: &SessionWatch) -> Answer<()> {
         Ok(())
     }
 
     /// What the covered logins have done so far, for [`Watches::written_by_covered`].
-    async fn activity(&self, _found: &Self::Found, _watch: &Watch) -> Answer<String> {
+    async fn activity(&self, _found: &Self::Found, _watch: &SessionWatch) -> Answer<String> {
         Ok(String::new())
     }
 
@@ -51,12 +51,12 @@ pub trait Watches: Reach {
         &self,
         work: &Work,
         found: &Self::Found,
-        watch: &Watch,
+        watch: &SessionWatch,
         earlier: &str,
     ) -> Answer<OtherWrites>;
 
     /// A covered login that has overridden its restriction and is writing now.
-    async fn overriding(&self, _found: &Self::Found, _watch: &Watch) -> Answer<Option<String>> {
+    async fn overriding(&self, _found: &Self::Found, _watch: &SessionWatch) -> Answer<Option<String>> {
         Ok(None)
     }
 }
@@ -70,7 +70,7 @@ where
         &self,
         work: &Work,
         found: &Found<Self>,
-        watch: &Watch,
+        watch: &SessionWatch,
         earlier: &str,
     ) -> Answer<OtherWrites> {
         let unseen = if watch.uncovered.is_empty() {
@@ -87,19 +87,20 @@ where
     pub(super) async fn writer_present(
         &self,
         found: &Found<Self>,
-        watch: &Watch,
-        holder: Option<&str>,
+        watch: &SessionWatch,
+        migration_login: Option<&str>,
     ) -> Answer<OtherWrites> {
         if let Some(login) = self.overriding(found, watch).await? {
             return Ok(OtherWrites::Seen(format!("{login} was writing during the lockout")));
         }
         let writers = self.writers(found).await?;
-        let judge = self.judge(found.login(), &writers, holder);
+        let classifier = self.session_classifier(found.login(), &writers, migration_login);
         let could_write = |seen: &&DatabaseSession| {
             watch.uncovered.contains(&seen.login)
-                || (judge.standing(seen) == SessionClass::Stranger && !watch.covered.contains(&seen.login))
+                || (classifier.standing(seen) == SessionClass::UnknownClient
+                    && !watch.covered.contains(&seen.login))
         };
-        let present = sessions::named(found.session(), &self.spec.name, &judge).await?;
+        let present = sessions::named(found.session(), &self.spec.name, &classifier).await?;
         Ok(present.iter().find(could_write).map_or(
             OtherWrites::None,
             |DatabaseSession { login, address, .. }| {

@@ -4,7 +4,7 @@ use super::{Dialect, Found, LoginAdapter, Reach, Watches};
 use crate::{
     Answer, DatabaseCode,
     adapter::left::{Written, left, proven_content, schema_query},
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     shared::blocking,
 };
 use async_trait::async_trait;
@@ -23,7 +23,7 @@ pub const SCAN_LIMIT: Duration = Duration::from_secs(20);
 
 /// What has happened to the rows of a database since a reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum RowChange {
     /// So many were written.
     Rows(u64),
     /// Some have changed.
@@ -32,7 +32,7 @@ pub enum Change {
     Unknown,
 }
 
-impl Change {
+impl RowChange {
     /// The count, if there is one.
     pub const fn rows(self) -> Option<u64> {
         if let Self::Rows(rows) = self { Some(rows) } else { None }
@@ -62,7 +62,7 @@ pub trait Writes: Watches {
     async fn standing(&self, found: &Self::Found, exempt: &[String]) -> Answer<String>;
 
     /// What was written since they stood there.
-    async fn rows_since(&self, found: &Self::Found, earlier: &str, exempt: &[String]) -> Answer<Change>;
+    async fn rows_since(&self, found: &Self::Found, earlier: &str, exempt: &[String]) -> Answer<RowChange>;
 
     /// The size of the tables whose writes the server's statistics may miss; none if they see every write.
     async fn uncounted_bytes(&self, found: &Self::Found) -> Answer<Option<u64>>;
@@ -76,7 +76,11 @@ pub trait Writes: Watches {
     async fn held(&self, found: &Self::Found, content: &str) -> Answer<String>;
 
     /// What the database holds now, what the proof says of the same, and what is to be noted for [`Writes::held`].
-    async fn holds(&self, found: &Self::Found, proof: &Proof) -> Answer<(String, String, String)>;
+    async fn holds(
+        &self,
+        found: &Self::Found,
+        proof: &BackupVerification,
+    ) -> Answer<(String, String, String)>;
 
     /// Whether anything was written since the database held what its set holds; `held` was noted then, if anything was.
     async fn written(&self, work: &Work, found: &Self::Found, held: Option<&str>) -> Answer<Written>;
@@ -125,7 +129,7 @@ where
     }
 
     /// What was written since a `baseline`, which is empty if none could be taken.
-    pub(super) async fn change_since(&self, found: &Found<Self>, baseline: &str) -> Answer<Change> {
+    pub(super) async fn change_since(&self, found: &Found<Self>, baseline: &str) -> Answer<RowChange> {
         self.change_beside(found, baseline, &[]).await
     }
 
@@ -141,16 +145,21 @@ where
         else {
             return Ok(false);
         };
-        Ok(self.change_beside(found, &baseline, &exempt).await? == Change::Rows(0))
+        Ok(self.change_beside(found, &baseline, &exempt).await? == RowChange::Rows(0))
     }
 
-    async fn change_beside(&self, found: &Found<Self>, baseline: &str, exempt: &[String]) -> Answer<Change> {
+    async fn change_beside(
+        &self,
+        found: &Found<Self>,
+        baseline: &str,
+        exempt: &[String],
+    ) -> Answer<RowChange> {
         if baseline.is_empty() {
-            return Ok(Change::Unknown);
+            return Ok(RowChange::Unknown);
         }
         match self.rows_since(found, baseline, exempt).await {
             // Somebody writes too often for the server's state to be read.
-            Err(refusal) if refusal.code == DatabaseCode::WrittenSinceBackup => Ok(Change::Uncounted),
+            Err(refusal) if refusal.code == DatabaseCode::WrittenSinceBackup => Ok(RowChange::Uncounted),
             change => change,
         }
     }
@@ -217,7 +226,7 @@ impl<E> LoginAdapter<E> {
     /// What the set was proven to hold with which the holder of a grant begins; empty if that is not known.
     pub(crate) async fn proven_content(&self, work: &Work) -> String {
         match &work.action {
-            Action::AdmitHolder(action) | Action::CloseGrant(action) => {
+            Action::AdmitMigration(action) | Action::CloseGrant(action) => {
                 proven_content(&self.name, work, self.set_directory(action)).await
             }
             _ => String::new(),

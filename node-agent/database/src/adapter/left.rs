@@ -8,7 +8,7 @@ use super::DatabaseAdapter;
 use crate::{
     Answer,
     backup::set::BackupSet,
-    lockout::judge::same,
+    lockout::schema_state::same,
     shared::{blocking, evidence::clip},
 };
 use lockkeeper_agent::host::{Done, Failure, Work};
@@ -96,19 +96,19 @@ pub(crate) async fn left(
         }
         other => other,
     };
-    judgement(name, done, read)
+    with_schema_read(name, done, read)
 }
 
 /// What the attempt of a grant left: the schema's version as the output `judge.NAME`, and a sentence for the evidence.
 /// A schema that cannot be read is told and leaves no output; then the attempt counts as having touched the database.
-pub(crate) async fn judged(
+pub(crate) async fn with_schema_version(
     adapter: &dyn DatabaseAdapter,
     name: &DatabaseName,
     work: &Work,
     done: Done,
 ) -> Done {
     match schema_query(name, work) {
-        Some(query) => judgement(name, done, adapter.query_value(query).await),
+        Some(query) => with_schema_read(name, done, adapter.query_value(query).await),
         None => done,
     }
 }
@@ -118,12 +118,12 @@ pub(crate) fn schema_query<'w>(name: &DatabaseName, work: &'w Work) -> Option<&'
     work.inputs.get(&StepValue::SchemaQuery.of(name))
 }
 
-/// [`judged`], by an answer that is there already.
-fn judgement(name: &DatabaseName, mut done: Done, read: Result<String, Failure>) -> Done {
+/// [`with_schema_version`], by an answer that is there already.
+fn with_schema_read(name: &DatabaseName, mut done: Done, read: Result<String, Failure>) -> Done {
     let told = match read {
         Ok(value) => {
             let told = format!("; the schema reads {value}");
-            done.outputs.insert(StepValue::Judge.of(name), value);
+            done.outputs.insert(StepValue::SchemaFound.of(name), value);
             told
         }
         Err(failure) => format!("; the schema cannot be read: {failure}"),

@@ -7,12 +7,12 @@ pub(crate) mod step;
 use crate::{
     Answer, Copier, FailedDatabase,
     backup::set::BackupSet,
-    lockout::judge::{Judgement, judge},
+    lockout::schema_state::{SchemaState, schema_state},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    ids::ClusterId, observe::ForeignLocks, plan::action::SchemaJudge, rollout::backup_jobs::BackupTask,
+    ids::ClusterId, observe::ForeignLocks, plan::action::SchemaProbe, rollout::backup_jobs::BackupTask,
 };
 use secrecy::SecretString;
 use settings::ServerSettings;
@@ -33,7 +33,7 @@ pub trait DatabaseAdapter: Send + Sync {
     /// What the holder of the grant `work.token` fills into the upgrade tool's templates, by placeholder without
     /// braces: `credential.user`, `credential.password`, `credential.host`, `credential.port`, `credential.database`
     /// (PostgreSQL, MariaDB), `database.NAME.path` (SQLite).
-    async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure>;
+    async fn migration_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure>;
 
     /// The one value a query answers, as text, in a read-only session; fails unless it is one row with one column.
     /// An empty query reads the [fingerprint](crate::shared::fingerprint).
@@ -151,9 +151,13 @@ pub trait DatabaseAdapter: Send + Sync {
     }
 
     /// Reads the schema's version and judges it. `ended_well`: the upgrade tool's exit was a success.
-    async fn judge(&self, probe: &SchemaJudge, ended_well: bool) -> Result<(Judgement, String), Failure> {
+    async fn schema_state(
+        &self,
+        probe: &SchemaProbe,
+        ended_well: bool,
+    ) -> Result<(SchemaState, String), Failure> {
         let value = self.query_value(&probe.query).await?;
-        Ok((judge(probe, &value, ended_well), value))
+        Ok((schema_state(probe, &value, ended_well), value))
     }
 }
 

@@ -13,11 +13,11 @@ pub(crate) enum Step<'a> {
     ProveNoWriters,
     Backup(&'a DatabaseAction),
     ProveBackup(&'a DatabaseAction),
-    ShutDoor,
-    MintCredential,
-    AdmitHolder,
+    LockOut,
+    CreateLogin,
+    AdmitMigration,
     CloseGrant,
-    OpenDoor,
+    Unlock,
     RestoreDatabase(&'a DatabaseAction),
 }
 
@@ -27,11 +27,11 @@ impl<'a> Step<'a> {
             Action::ProveNoWriters(_) => Ok(Step::ProveNoWriters),
             Action::Backup(action) => Ok(Step::Backup(action)),
             Action::ProveBackup(action) => Ok(Step::ProveBackup(action)),
-            Action::ShutDoor(_) => Ok(Step::ShutDoor),
-            Action::MintCredential(_) => Ok(Step::MintCredential),
-            Action::AdmitHolder(_) => Ok(Step::AdmitHolder),
+            Action::LockOut(_) => Ok(Step::LockOut),
+            Action::CreateLogin(_) => Ok(Step::CreateLogin),
+            Action::AdmitMigration(_) => Ok(Step::AdmitMigration),
             Action::CloseGrant(_) => Ok(Step::CloseGrant),
-            Action::OpenDoor(_) => Ok(Step::OpenDoor),
+            Action::Unlock(_) => Ok(Step::Unlock),
             Action::RestoreDatabase(action) => Ok(Step::RestoreDatabase(action)),
             _ => Err(DatabaseCode::Unsupported
                 .refuse(format!("{} is not an action of a database adapter", action.kind()))),
@@ -40,7 +40,7 @@ impl<'a> Step<'a> {
 }
 
 /// The holder of the grant a step belongs to, as the log has it.
-fn grant_holder(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
+fn migrating_node(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
     match work.grants.get(name) {
         Some((member, token)) if *token == work.token => Ok(member.clone()),
         Some((member, token)) => Err(DatabaseCode::StaleToken.refuse(format!(
@@ -54,11 +54,12 @@ fn grant_holder(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
 
 /// The holder's name, for the one who works its door: that must be somebody else, so that a frozen holder can be shut out,
 /// unless the plan has no other agent for the database.
-pub(crate) fn other_holder(name: &DatabaseName, work: &Work) -> Answer<String> {
-    let holder = grant_holder(name, work)?;
-    if holder == work.me && !work.inputs.contains_key(lockkeeper_core::rollout::assignment::SOLE_AGENT) {
-        return Err(DatabaseCode::ExecutorIsHolder
-            .refuse(format!("{holder} is the migrating node of {name} and cannot also manage its lockout")));
+pub(crate) fn other_migrating_node(name: &DatabaseName, work: &Work) -> Answer<String> {
+    let migrator = migrating_node(name, work)?;
+    if migrator == work.me && !work.inputs.contains_key(lockkeeper_core::rollout::assignment::SOLE_AGENT) {
+        return Err(DatabaseCode::ExecutorIsMigrating.refuse(format!(
+            "{migrator} is the migrating node of {name} and cannot also manage its lockout"
+        )));
     }
-    Ok(holder.to_string())
+    Ok(migrator.to_string())
 }

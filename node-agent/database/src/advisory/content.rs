@@ -1,8 +1,8 @@
 //! What a database is and holds, and whether a copy is the same.
 
 use super::{
-    Engine, Found,
-    session::{Protocol, Purpose, Session},
+    ConnectedServer, Engine,
+    session::{AdvisorySession, Protocol, Purpose},
 };
 use crate::{
     Answer, DatabaseCode,
@@ -21,15 +21,15 @@ use std::convert::identity;
 #[async_trait]
 pub trait Catalog: Protocol {
     /// What the session's database is made of.
-    async fn description(session: &Session<Self>) -> Answer<Description>;
+    async fn description(session: &AdvisorySession<Self>) -> Answer<Description>;
 
     /// The same, classified. A copy of the database's pages has all of it as it is.
-    async fn inventory(session: &Session<Self>) -> Answer<Inventory> {
+    async fn inventory(session: &AdvisorySession<Self>) -> Answer<Inventory> {
         Ok(Self::description(session).await?.into_inventory())
     }
 
     /// Every row of the session's database, summed up by table; of the `sampled` tables only the first and last ones.
-    async fn rows(session: &Session<Self>, sampled: &[String]) -> Answer<Rows>;
+    async fn rows(session: &AdvisorySession<Self>, sampled: &[String]) -> Answer<Rows>;
 
     /// A line of a description as 0.2.0 hashed it when rows were compared by value.
     fn meaning(line: String) -> String {
@@ -37,7 +37,7 @@ pub trait Catalog: Protocol {
     }
 
     /// As [`Catalog::rows`], but of values and not of how they are stored; none where a copy is stored as the original is.
-    async fn values(_session: &Session<Self>, _sampled: &[String]) -> Answer<Option<Rows>> {
+    async fn values(_session: &AdvisorySession<Self>, _sampled: &[String]) -> Answer<Option<Rows>> {
         Ok(None)
     }
 }
@@ -53,16 +53,16 @@ fn prefix(by_value: bool, sampled: &[String]) -> String {
 }
 
 /// Undoes in a copy's inventory what was changed on purpose when the copy was made.
-pub type Undo<'a> = &'a (dyn Fn(Inventory) -> Inventory + Sync);
+pub type InventoryUndo<'a> = &'a (dyn Fn(Inventory) -> Inventory + Sync);
 
 impl<E: Engine> LoginAdapter<E> {
     /// Compares objects and rows of the live database with those of the restored one.
     pub(crate) async fn compare(
         &self,
-        found: &Found<E>,
+        found: &ConnectedServer<E>,
         scratch: &str,
         sampled: &[String],
-        undo: Undo<'_>,
+        undo: InventoryUndo<'_>,
     ) -> Answer<Proven> {
         let live = self.inside(found, &self.spec.name, Purpose::ReadAll).await?;
         let restored = self.inside(found, scratch, Purpose::ReadAll).await?;
@@ -94,17 +94,22 @@ impl<E: Engine> LoginAdapter<E> {
     }
 
     /// Objects and rows of a database, as one text: read in the way in which `proven`, another such text, was read.
-    pub(crate) async fn content(&self, found: &Found<E>, name: &str, proven: &str) -> Answer<String> {
+    pub(crate) async fn content(
+        &self,
+        found: &ConnectedServer<E>,
+        name: &str,
+        proven: &str,
+    ) -> Answer<String> {
         Ok(self.contents(found, name, (proven, &[]), &identity).await?.0)
     }
 
     /// The same, and a second text that leaves no accepted difference out.
     pub(crate) async fn contents(
         &self,
-        found: &Found<E>,
+        found: &ConnectedServer<E>,
         name: &str,
         (proven, sampled): (&str, &[String]),
-        undo: Undo<'_>,
+        undo: InventoryUndo<'_>,
     ) -> Answer<(String, String)> {
         let session = self.inside(found, name, Purpose::ReadAll).await?;
         let values = if proven.starts_with(BY_VALUE) { E::values(&session, sampled).await? } else { None };

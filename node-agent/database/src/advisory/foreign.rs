@@ -2,16 +2,16 @@
 
 use super::{
     Engine,
-    ledger::Ledger,
+    fencing_table::FencingTable,
     logins::writers,
-    session::{Purpose, Session},
+    session::{AdvisorySession, Purpose},
 };
 use crate::{
     Answer, Copier, DatabaseCode, ServerSettings,
     acts::{LoginAdapter, Reach, Shows},
     lockout::sessions::{SessionClass, named},
     shared::{
-        foreign::{self, Around, NAMES, Row, Table},
+        foreign::{self, Around, NAMES, NamedRow, ToolTable},
         instance::{Instance, Login},
     },
 };
@@ -21,7 +21,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// How an engine is asked for tables of other tools.
-pub trait Tables: Ledger {
+pub trait Tables: FencingTable {
     /// Tables of the session's database with when they were made; ends before the list of names.
     const TABLES: &'static str;
     /// Sessions that change the schema right now.
@@ -67,7 +67,7 @@ impl<E: Engine> Shows for LoginAdapter<E> {
 
     async fn blockers(
         &self,
-        found: &super::Found<E>,
+        found: &super::ConnectedServer<E>,
         login: &str,
     ) -> Answer<Vec<crate::acts::lock_wait::Blocker>> {
         E::blockers(&found.server.session, &self.spec.name, login).await
@@ -87,15 +87,15 @@ impl<E: Engine> Shows for LoginAdapter<E> {
         }
         let alters: BTreeSet<String> = target.column(E::ALTERS).await?.into_iter().collect();
         let writers = writers(&E::accounts(&target, &self.spec.name).await?);
-        let judge = self.judge(&found.login, &writers, None);
+        let classifier = self.session_classifier(&found.login, &writers, None);
         let mut sessions = Vec::new();
         let all_nodes = if found.server.session.peers.is_empty() { &target } else { &found.server.session };
-        for seen in named(all_nodes, &self.spec.name, &judge).await? {
-            let standing = judge.standing(&seen);
+        for seen in named(all_nodes, &self.spec.name, &classifier).await? {
+            let standing = classifier.standing(&seen);
             if standing == SessionClass::Ours || E::is_switched_off(&self.spec, &seen) {
                 continue;
             }
-            sessions.push(foreign::Session {
+            sessions.push(foreign::ForeignSession {
                 alters: alters.contains(&seen.pid),
                 id: seen.pid,
                 address: seen.address,
@@ -103,7 +103,7 @@ impl<E: Engine> Shows for LoginAdapter<E> {
                 login: seen.login,
                 program: seen.program,
                 since: seen.since,
-                writes: standing == SessionClass::Stranger,
+                writes: standing == SessionClass::UnknownClient,
             });
         }
         let around = Around {
@@ -121,19 +121,19 @@ impl<E: Engine> Shows for LoginAdapter<E> {
     }
 }
 
-async fn table<E: Tables>(target: &Session<E>, name: &str, made: String) -> Answer<Table> {
+async fn table<E: Tables>(target: &AdvisorySession<E>, name: &str, made: String) -> Answer<ToolTable> {
     let columns = target.texts::<2>(&E::columns(name)).await?;
     let names: Vec<String> = columns.iter().map(|[column, _]| column.clone()).collect();
-    let mut table = Table { name: name.to_owned(), columns: names, made, ..Table::default() };
+    let mut table = ToolTable { name: name.to_owned(), columns: names, made, ..ToolTable::default() };
     if !foreign::reads_rows(name) {
         return Ok(table);
     }
     let cells: Vec<String> = columns.iter().map(|[column, kind]| E::cell(column, kind)).collect();
     for row in target.rows(&E::first(&cells.join(", "), name)).await? {
         let cells = columns.iter().zip(row);
-        table
-            .rows
-            .push(cells.map(|([column, kind], text)| (column.clone(), value(kind, text))).collect::<Row>());
+        table.rows.push(
+            cells.map(|([column, kind], text)| (column.clone(), value(kind, text))).collect::<NamedRow>(),
+        );
     }
     Ok(table)
 }

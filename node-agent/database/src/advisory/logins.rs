@@ -1,8 +1,8 @@
 //! Who could enter a database, and how an engine keeps a login out, lets it in, makes it and drops it.
 
 use super::{
-    ledger::{Act, Ledger},
-    session::Session,
+    fencing_table::{AccountLock, FencingTable},
+    session::AdvisorySession,
 };
 use crate::{Answer, lockout::principals::Connector};
 use async_trait::async_trait;
@@ -11,18 +11,18 @@ use std::collections::BTreeSet;
 
 /// What an engine knows of logins, and does to them. Statements are run by whoever holds the ledger's lock.
 #[async_trait]
-pub trait Logins: Ledger {
+pub trait Logins: FencingTable {
     /// What is said of a holder's login that is not dropped.
     const KEPT: &'static str;
 
     /// Every account of the server, with what it may do in `database`.
-    async fn accounts(session: &Session<Self>, database: &str) -> Answer<Vec<Account>>;
+    async fn accounts(session: &AdvisorySession<Self>, database: &str) -> Answer<Vec<Account>>;
 
     /// Accounts that are not kept out of the server.
-    async fn enabled(session: &Session<Self>) -> Answer<BTreeSet<String>>;
+    async fn enabled(session: &AdvisorySession<Self>) -> Answer<BTreeSet<String>>;
 
     /// Whether a login that we make is kept out; `None` when there is none.
-    async fn is_off(session: &Session<Self>, login: &str) -> Answer<Option<bool>>;
+    async fn is_off(session: &AdvisorySession<Self>, login: &str) -> Answer<Option<bool>>;
 
     /// Keeps an account out from now on.
     fn off(account: &str) -> String;
@@ -32,7 +32,7 @@ pub trait Logins: Ledger {
 
     /// Keeps accounts out of `database` for the group, by the names that [`Logins::accounts`] has for them.
     async fn keep_out(
-        act: &Act<'_, Self>,
+        act: &AccountLock<'_, Self>,
         _group: &ClusterId,
         _database: &str,
         accounts: &BTreeSet<String>,
@@ -45,18 +45,22 @@ pub trait Logins: Ledger {
 
     /// Waits until nothing is under way that accounts began before they were kept out. `accounts` are all that the door took, also
     /// in an earlier attempt.
-    async fn settled(_session: &Session<Self>, _database: &str, _accounts: &BTreeSet<String>) -> Answer<()> {
+    async fn settled(
+        _session: &AdvisorySession<Self>,
+        _database: &str,
+        _accounts: &BTreeSet<String>,
+    ) -> Answer<()> {
         Ok(())
     }
 
     /// Ends logins that began before an account was locked and have stalled, where the session list does not show whose they are.
-    async fn end_stalled_logins(_session: &Session<Self>) -> Answer<()> {
+    async fn end_stalled_logins(_session: &AdvisorySession<Self>) -> Answer<()> {
         Ok(())
     }
 
     /// Gives back what [`Logins::keep_out`] took.
     async fn let_in(
-        act: &Act<'_, Self>,
+        act: &AccountLock<'_, Self>,
         _group: &ClusterId,
         _database: &str,
         accounts: &BTreeSet<String>,
@@ -69,7 +73,7 @@ pub trait Logins: Ledger {
 
     /// Those of `wanted` that are kept out, or gone.
     async fn missing(
-        session: &Session<Self>,
+        session: &AdvisorySession<Self>,
         _group: &ClusterId,
         _database: &str,
         wanted: &BTreeSet<String>,
@@ -93,14 +97,14 @@ pub trait Logins: Ledger {
     }
 
     /// Refuses when the holder could open the door by what it gets with the database.
-    async fn harmless_owner(session: &Session<Self>, spec: &DatabaseSpec) -> Answer<()>;
+    async fn harmless_owner(session: &AdvisorySession<Self>, spec: &DatabaseSpec) -> Answer<()>;
 
     /// What makes the holder's login, kept out, with everything it needs in the database. Some of it may be there already,
     /// of an act that crashed.
     fn made(spec: &DatabaseSpec, login: &str, verifier: &str) -> Vec<String>;
 
     /// Drops the holder's login, unless something would stop working without it. Answers what became of it.
-    async fn unmake(session: &Session<Self>, spec: &DatabaseSpec, login: &str) -> Answer<String>;
+    async fn unmake(session: &AdvisorySession<Self>, spec: &DatabaseSpec, login: &str) -> Answer<String>;
 }
 
 /// An account, as far as it matters here.

@@ -6,16 +6,16 @@
 
 mod activity;
 mod content;
-mod door;
+pub mod fencing_table;
 mod foreign;
-pub mod ledger;
+mod lockout;
 pub mod logins;
 pub mod nodes;
 pub mod session;
 mod watch;
 mod writes;
 
-pub use activity::{Activity, Place, Scope};
+pub use activity::{Activity, CounterScope, SessionLocation};
 pub use content::Catalog;
 pub use foreign::Tables;
 pub use watch::{Counting, LoginActivity};
@@ -25,18 +25,18 @@ use crate::{
     Answer, Copier, DatabaseCode, Refusal, ServerSettings,
     acts::{Dialect, LoginAdapter, Reach, Reached},
     lockout::{
-        ledger::LedgerRows,
+        fencing_table::FencingRows,
         principals::Sorted,
         sessions::{DatabaseSession, Sessions},
     },
     shared::instance::{Instance, Login},
 };
 use async_trait::async_trait;
-use ledger::{Act, Server};
+use fencing_table::{AccountLock, AdminServer};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{cluster::DatabaseSpec, observe::Replication};
 use logins::writers;
-use session::{Protocol, Purpose, Session};
+use session::{AdvisorySession, Protocol, Purpose};
 use std::collections::BTreeSet;
 
 /// How an engine's people call things.
@@ -63,7 +63,12 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     const CLUSTERS: bool = false;
 
     /// Logs in to the server on which the database `name` is changed.
-    async fn find(listed: &[Instance], login: &Login, name: &str, purpose: Purpose) -> Answer<Server<Self>> {
+    async fn find(
+        listed: &[Instance],
+        login: &Login,
+        name: &str,
+        purpose: Purpose,
+    ) -> Answer<AdminServer<Self>> {
         let [only] = listed else {
             return Err(DatabaseCode::Unsupported.refuse(format!(
                 "{} with {} instances; name the one that takes writes",
@@ -75,7 +80,10 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     }
 
     /// The nodes of the cluster, if the server belongs to one.
-    async fn replication(_listed: &[Instance], _found: &Found<Self>) -> Answer<Option<Replication>> {
+    async fn replication(
+        _listed: &[Instance],
+        _found: &ConnectedServer<Self>,
+    ) -> Answer<Option<Replication>> {
         Ok(None)
     }
 
@@ -95,12 +103,12 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     }
 
     /// Keeps the administrator's rights from the application's code that an operator's `query` runs next in the session, or refuses it.
-    async fn confine(session: &Session<Self>, database: &str, query: &str) -> Answer<()>;
+    async fn confine(session: &AdvisorySession<Self>, database: &str, query: &str) -> Answer<()>;
 
     /// Gives the temporary `login` what the application's account has beyond the database.
     async fn lend(
         _adapter: &LoginAdapter<Self>,
-        _session: &Session<Self>,
+        _session: &AdvisorySession<Self>,
         _work: &Work,
         _login: &str,
     ) -> Answer<()> {
@@ -110,7 +118,7 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     /// Gives the application's account what these temporary logins created, and drops them. It has its privileges back by now.
     async fn hand_over(
         _adapter: &LoginAdapter<Self>,
-        _session: &Session<Self>,
+        _session: &AdvisorySession<Self>,
         _logins: &[String],
     ) -> Answer<()> {
         Ok(())
@@ -122,7 +130,7 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     }
 
     /// Compares the server that answered with that name.
-    fn identify(_spec: &DatabaseSpec, _server: &mut Server<Self>) -> Answer<()> {
+    fn identify(_spec: &DatabaseSpec, _server: &mut AdminServer<Self>) -> Answer<()> {
         Ok(())
     }
 
@@ -142,7 +150,7 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     }
 
     /// Refuses a server that speaks the engine's protocol but is another product than the cluster file says.
-    fn check_engine(_spec: &DatabaseSpec, _server: &Server<Self>) -> Answer<()> {
+    fn check_engine(_spec: &DatabaseSpec, _server: &AdminServer<Self>) -> Answer<()> {
         Ok(())
     }
 
@@ -150,24 +158,24 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     async fn prepare_login(_spec: &DatabaseSpec, _instance: &Instance, _login: &Login) {}
 
     /// Refuses a database that cannot be worked, where logging in did not look at it.
-    async fn fit(_spec: &DatabaseSpec, _server: &Server<Self>) -> Answer<()> {
+    async fn fit(_spec: &DatabaseSpec, _server: &AdminServer<Self>) -> Answer<()> {
         Ok(())
     }
 }
 
 /// The server as it was found.
-pub struct Found<E: Protocol> {
+pub struct ConnectedServer<E: Protocol> {
     /// With a session on it.
-    pub server: Server<E>,
+    pub server: AdminServer<E>,
     /// Who logged in.
     pub login: Login,
 }
 
 #[async_trait]
-impl<E: Engine> Reached for Found<E> {
-    type Session = Session<E>;
+impl<E: Engine> Reached for ConnectedServer<E> {
+    type Session = AdvisorySession<E>;
 
-    fn session(&self) -> &Session<E> {
+    fn session(&self) -> &AdvisorySession<E> {
         &self.server.session
     }
 
@@ -188,12 +196,12 @@ impl<E: Engine> Reached for Found<E> {
         format!("{} (fencing table: advisory)", self.server.instance)
     }
 
-    async fn ledger(&self) -> Answer<LedgerRows> {
-        ledger::look(&self.server).await
+    async fn fencing_rows(&self) -> Answer<FencingRows> {
+        fencing_table::look(&self.server).await
     }
 
     async fn last_audited(&self, work: &Work, act: &str) -> Answer<Option<String>> {
-        ledger::last_audited(&self.server, work, act).await
+        fencing_table::last_audited(&self.server, work, act).await
     }
 
     async fn ask(&self, sql: &str) -> Answer<String> {
@@ -203,43 +211,43 @@ impl<E: Engine> Reached for Found<E> {
 
 #[async_trait]
 impl<E: Engine> Reach for LoginAdapter<E> {
-    type Found = Found<E>;
-    type Act<'f> = Act<'f, E>;
+    type Found = ConnectedServer<E>;
+    type Act<'f> = AccountLock<'f, E>;
 
-    async fn find_answering(&self, purpose: Purpose) -> Answer<(Found<E>, Vec<Refusal>)> {
+    async fn find_answering(&self, purpose: Purpose) -> Answer<(ConnectedServer<E>, Vec<Refusal>)> {
         let (found, silent) = self.find_renamed(purpose).await?;
         E::fit(&self.spec, &found.server).await?;
         Ok((found, silent))
     }
 
-    async fn find_renamed(&self, purpose: Purpose) -> Answer<(Found<E>, Vec<Refusal>)> {
+    async fn find_renamed(&self, purpose: Purpose) -> Answer<(ConnectedServer<E>, Vec<Refusal>)> {
         let mut listed = self.listed()?;
         listed.extend(E::resolve(&self.spec).await?);
         let login = self.login().await?;
         let mut server = E::find(&listed, &login, &self.spec.name, purpose).await?;
         E::identify(&self.spec, &mut server)?;
         E::check_engine(&self.spec, &server)?;
-        Ok((Found { server, login }, Vec::new()))
+        Ok((ConnectedServer { server, login }, Vec::new()))
     }
 
-    async fn replication(&self, found: &Found<E>) -> Answer<Option<Replication>> {
+    async fn replication(&self, found: &ConnectedServer<E>) -> Answer<Option<Replication>> {
         E::replication(&self.listed()?, found).await
     }
 
-    async fn begin<'f>(&self, found: &'f Found<E>) -> Answer<Act<'f, E>> {
-        Act::begin(&found.server, &found.login).await
+    async fn begin<'f>(&self, found: &'f ConnectedServer<E>) -> Answer<AccountLock<'f, E>> {
+        AccountLock::begin(&found.server, &found.login).await
     }
 
-    async fn writers(&self, found: &Found<E>) -> Answer<BTreeSet<String>> {
+    async fn writers(&self, found: &ConnectedServer<E>) -> Answer<BTreeSet<String>> {
         Ok(writers(&nodes::accounts(&found.server.session, &self.spec.name).await?))
     }
 
-    async fn sorted(&self, found: &Found<E>, holder: Option<&str>) -> Answer<Sorted> {
+    async fn sorted(&self, found: &ConnectedServer<E>, migration_login: Option<&str>) -> Answer<Sorted> {
         let accounts = nodes::accounts(&found.server.session, &self.spec.name).await?;
-        Ok(self.sort(found, &accounts, holder))
+        Ok(self.sort(found, &accounts, migration_login))
     }
 
-    async fn value(&self, found: &Found<E>, sql: &str) -> Answer<String> {
+    async fn value(&self, found: &ConnectedServer<E>, sql: &str) -> Answer<String> {
         let session = self.inside(found, &self.spec.name, Purpose::Value).await?;
         if sql != crate::shared::fingerprint::or_default(self.spec.engine, "") {
             E::confine(&session, &self.spec.name, sql).await?;
@@ -268,10 +276,10 @@ impl<E: Engine> LoginAdapter<E> {
     /// A session in a database of the server.
     pub(super) async fn inside(
         &self,
-        found: &Found<E>,
+        found: &ConnectedServer<E>,
         database: &str,
         purpose: Purpose,
-    ) -> Answer<Session<E>> {
+    ) -> Answer<AdvisorySession<E>> {
         let instance = &found.server.instance;
         E::open(instance, Some(database), &found.login, purpose)
             .await?
@@ -279,7 +287,12 @@ impl<E: Engine> LoginAdapter<E> {
     }
 
     /// Ends a session of our own, whose number `id` asks for; without `right` the server does not show it.
-    pub(super) async fn end_session(&self, found: &Found<E>, id: &str, right: &str) -> Answer<String> {
+    pub(super) async fn end_session(
+        &self,
+        found: &ConnectedServer<E>,
+        id: &str,
+        right: &str,
+    ) -> Answer<String> {
         let victim = self.inside(found, &self.spec.name, Purpose::Inspect).await?;
         let id = victim.value(id).await?;
         let session = &found.server.session;

@@ -1,9 +1,9 @@
 //! A database whose nodes all take writes. Changes are made on one node; sessions, accounts and writes are read on each.
 
 use super::{
-    Activity, Scope,
+    Activity, CounterScope,
     logins::{Account, Logins},
-    session::{Protocol, Session},
+    session::{AdvisorySession, Protocol},
 };
 use crate::{
     Answer, DatabaseCode,
@@ -30,7 +30,7 @@ pub struct Peer<E: Protocol> {
     /// Its address.
     pub instance: Instance,
     /// A session on it.
-    pub session: Session<E>,
+    pub session: AdvisorySession<E>,
     /// Identifies the server, also across restarts.
     pub server: String,
     /// A query that returns `0` on the other nodes once this one has left the cluster.
@@ -41,7 +41,7 @@ impl<E: Protocol> Peer<E> {
     /// Awaits a `question` to this node. Returns `None` if it failed and the node has left the cluster of `main`.
     pub async fn unless_gone<T>(
         &self,
-        main: &Session<E>,
+        main: &AdvisorySession<E>,
         question: impl Future<Output = Answer<T>>,
     ) -> Answer<Option<T>> {
         let mut question = Box::pin(timeout(ANSWER_LIMIT, question));
@@ -71,7 +71,7 @@ impl<E: Protocol> Peer<E> {
     /// Awaits a list of this node's sessions, and marks them with [`Peer::suffix`].
     pub async fn sessions(
         &self,
-        main: &Session<E>,
+        main: &AdvisorySession<E>,
         list: impl Future<Output = Answer<Vec<DatabaseSession>>>,
     ) -> Answer<Vec<DatabaseSession>> {
         let mut sessions = self.unless_gone(main, list).await?.unwrap_or_default();
@@ -89,7 +89,7 @@ impl<E: Protocol> Peer<E> {
 }
 
 /// Ends a session on the node that has it.
-pub async fn end<E: Activity>(session: &Session<E>, seen: &DatabaseSession) -> Answer<()> {
+pub async fn end<E: Activity>(session: &AdvisorySession<E>, seen: &DatabaseSession) -> Answer<()> {
     let mut peers = session.peers.iter();
     let ended = match peers.find_map(|peer| Some((peer, seen.pid.strip_suffix(&peer.suffix())?))) {
         Some((peer, pid)) => {
@@ -108,7 +108,7 @@ pub async fn end<E: Activity>(session: &Session<E>, seen: &DatabaseSession) -> A
 }
 
 /// The accounts of all nodes. One that differs between nodes appears in each variant, so the most permissive counts.
-pub async fn accounts<E: Logins>(session: &Session<E>, database: &str) -> Answer<Vec<Account>> {
+pub async fn accounts<E: Logins>(session: &AdvisorySession<E>, database: &str) -> Answer<Vec<Account>> {
     let mut all = E::accounts(session, database).await?;
     for peer in &session.peers {
         let there = peer.unless_gone(session, E::accounts(&peer.session, database)).await?;
@@ -122,7 +122,11 @@ pub async fn accounts<E: Logins>(session: &Session<E>, database: &str) -> Answer
 }
 
 /// [`Activity::counter`], with an entry for each node of a cluster. Compare by [`same_counter`].
-pub async fn counter<E: Activity>(session: &Session<E>, database: &str, scope: Scope<'_>) -> Answer<String> {
+pub async fn counter<E: Activity>(
+    session: &AdvisorySession<E>,
+    database: &str,
+    scope: CounterScope<'_>,
+) -> Answer<String> {
     let Some(server) = &session.node else { return E::counter(session, database, scope).await };
     let mut entries = vec![entry(server, session, database, scope).await?];
     for peer in &session.peers {
@@ -135,16 +139,16 @@ pub async fn counter<E: Activity>(session: &Session<E>, database: &str, scope: S
 /// A restart changes the entry: the node has forgotten its writes, and may have missed some.
 async fn entry<E: Activity>(
     server: &str,
-    session: &Session<E>,
+    session: &AdvisorySession<E>,
     database: &str,
-    scope: Scope<'_>,
+    scope: CounterScope<'_>,
 ) -> Answer<String> {
     let state = [E::synchronize(session).await?, E::counter(session, database, scope).await?];
     Ok(format!("{server}:{}", &blake3::hash(state.join("/").as_bytes()).to_hex()[..16]))
 }
 
 /// [`Activity::memory`]. In a cluster restarts show in the counter, so this only says whether a node may forget at any time.
-pub async fn memory<E: Activity>(session: &Session<E>) -> Answer<String> {
+pub async fn memory<E: Activity>(session: &AdvisorySession<E>) -> Answer<String> {
     let own = E::memory(session).await?;
     if session.node.is_none() || own.is_empty() {
         return Ok(own);

@@ -35,14 +35,14 @@ pub trait Protocol: Sized + Send + Sync + 'static {
         database: Option<&str>,
         login: &Login,
         purpose: Purpose,
-    ) -> Answer<Option<Session<Self>>>;
+    ) -> Answer<Option<AdvisorySession<Self>>>;
 
     /// Rows of a statement, as text.
     async fn ask(connection: &mut Self::Connection, sql: &str) -> Result<Vec<Row>, Failed>;
 }
 
 /// One logged-in connection.
-pub struct Session<E: Protocol> {
+pub struct AdvisorySession<E: Protocol> {
     /// Taken while a statement runs: one whose answer nobody waited for is never used again.
     connection: Mutex<Option<E::Connection>>,
     limit: Duration,
@@ -53,14 +53,14 @@ pub struct Session<E: Protocol> {
     pub peers: Vec<super::nodes::Peer<E>>,
 }
 
-impl<E: Protocol> fmt::Debug for Session<E> {
+impl<E: Protocol> fmt::Debug for AdvisorySession<E> {
     /// The client library would show the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Session").field("limit", &self.limit).finish_non_exhaustive()
     }
 }
 
-impl<E: Protocol> Session<E> {
+impl<E: Protocol> AdvisorySession<E> {
     /// Of a connection whose statements are answered within `limit`.
     pub fn new(connection: E::Connection, limit: Duration) -> Self {
         Self {
@@ -163,7 +163,12 @@ mod tests {
     impl Protocol for Unconnected {
         type Connection = std::convert::Infallible;
 
-        async fn open(_: &Instance, _: Option<&str>, _: &Login, _: Purpose) -> Answer<Option<Session<Self>>> {
+        async fn open(
+            _: &Instance,
+            _: Option<&str>,
+            _: &Login,
+            _: Purpose,
+        ) -> Answer<Option<AdvisorySession<Self>>> {
             Ok(None)
         }
 
@@ -174,7 +179,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_session_does_not_show_its_password() {
-        let session = Session::<Unconnected> {
+        let session = AdvisorySession::<Unconnected> {
             connection: Mutex::new(None),
             version: String::new(),
             node: None,

@@ -1,9 +1,9 @@
 //! Notices writes of the logins that the lockout admits, where the server counts by login. Such counts cover all its databases.
 
-use super::{Engine, Found, ledger::Act, session::Session};
+use super::{ConnectedServer, Engine, fencing_table::AccountLock, session::AdvisorySession};
 use crate::{
     Answer,
-    acts::{LoginAdapter, Watch, Watches},
+    acts::{LoginAdapter, SessionWatch, Watches},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -39,12 +39,12 @@ pub struct LoginActivity {
 type Readings = BTreeMap<String, Option<LoginActivity>>;
 
 /// Each node of a cluster, or the only server.
-fn servers<E: Engine>(session: &Session<E>) -> Vec<(String, &Session<E>)> {
+fn servers<E: Engine>(session: &AdvisorySession<E>) -> Vec<(String, &AdvisorySession<E>)> {
     let peers = session.peers.iter().map(|peer| (peer.server.clone(), &peer.session));
     peers.chain([(session.node.clone().unwrap_or_default(), session)]).collect()
 }
 
-async fn read<E: Engine>(session: &Session<E>, watch: &Watch) -> Answer<Readings> {
+async fn read<E: Engine>(session: &AdvisorySession<E>, watch: &SessionWatch) -> Answer<Readings> {
     let mut readings = Readings::new();
     if !watch.covered.is_empty() {
         readings.insert(
@@ -88,13 +88,17 @@ fn compare(before: Option<&LoginActivity>, now: Option<&LoginActivity>) -> Other
 
 #[async_trait]
 impl<E: Engine> Watches for LoginAdapter<E> {
-    async fn uncovered(&self, found: &Found<E>, logins: BTreeSet<String>) -> Answer<BTreeSet<String>> {
+    async fn uncovered(
+        &self,
+        found: &ConnectedServer<E>,
+        logins: BTreeSet<String>,
+    ) -> Answer<BTreeSet<String>> {
         let counts = E::counting(&found.server.session).await? != Counting::Unavailable;
         Ok(if counts { BTreeSet::new() } else { logins })
     }
 
-    async fn begin_watch(&self, act: &Act<'_, E>, logins: BTreeSet<String>) -> Answer<Watch> {
-        let mut watch = Watch { covered: logins, ..Watch::default() };
+    async fn begin_watch(&self, act: &AccountLock<'_, E>, logins: BTreeSet<String>) -> Answer<SessionWatch> {
+        let mut watch = SessionWatch { covered: logins, ..SessionWatch::default() };
         for (server, session) in servers(act.session()) {
             match E::counting(session).await? {
                 Counting::Unavailable => watch.uncovered.append(&mut watch.covered),
@@ -108,7 +112,7 @@ impl<E: Engine> Watches for LoginAdapter<E> {
         Ok(watch)
     }
 
-    async fn end_watch(&self, _work: &Work, act: &Act<'_, E>, watch: &Watch) -> Answer<()> {
+    async fn end_watch(&self, _work: &Work, act: &AccountLock<'_, E>, watch: &SessionWatch) -> Answer<()> {
         for (server, session) in servers(act.session()) {
             if watch.switched_on.contains(&server) {
                 E::set_counting(session, false).await?;
@@ -117,15 +121,15 @@ impl<E: Engine> Watches for LoginAdapter<E> {
         Ok(())
     }
 
-    async fn activity(&self, found: &Found<E>, watch: &Watch) -> Answer<String> {
+    async fn activity(&self, found: &ConnectedServer<E>, watch: &SessionWatch) -> Answer<String> {
         Ok(serde_json::to_string(&read(&found.server.session, watch).await?).unwrap_or_default())
     }
 
     async fn written_by_covered(
         &self,
         _work: &Work,
-        found: &Found<E>,
-        watch: &Watch,
+        found: &ConnectedServer<E>,
+        watch: &SessionWatch,
         earlier: &str,
     ) -> Answer<OtherWrites> {
         let before: Readings = serde_json::from_str(earlier).unwrap_or_default();

@@ -1,19 +1,19 @@
 //! Whether anything was written in a database since an earlier reading.
 
-use super::{Engine, Found, Scope, content::SAMPLED, nodes, session::Purpose};
+use super::{ConnectedServer, CounterScope, Engine, content::SAMPLED, nodes, session::Purpose};
 use crate::{
     Answer,
-    acts::{Change, LoginAdapter, SCAN_LIMIT, SCAN_MAX, Writes},
+    acts::{LoginAdapter, RowChange, SCAN_LIMIT, SCAN_MAX, Writes},
     adapter::left::{SINCE_BACKUP, UNPROVEN, Written},
-    backup::manifest::Proof,
+    backup::manifest::BackupVerification,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
 
 #[async_trait]
 impl<E: Engine> Writes for LoginAdapter<E> {
-    async fn counter(&self, found: &Found<E>) -> Answer<String> {
-        nodes::counter(&found.server.session, &self.spec.name, Scope::Everything).await
+    async fn counter(&self, found: &ConnectedServer<E>) -> Answer<String> {
+        nodes::counter(&found.server.session, &self.spec.name, CounterScope::Everything).await
     }
 
     fn same_counter(before: &str, now: &str) -> bool {
@@ -27,37 +27,47 @@ impl<E: Engine> Writes for LoginAdapter<E> {
         )
     }
 
-    async fn standing(&self, found: &Found<E>, exempt: &[String]) -> Answer<String> {
-        Ok(format!("{OF_ROWS}{}", self.reading(found, Scope::Rows(exempt)).await?))
+    async fn standing(&self, found: &ConnectedServer<E>, exempt: &[String]) -> Answer<String> {
+        Ok(format!("{OF_ROWS}{}", self.reading(found, CounterScope::Rows(exempt)).await?))
     }
 
     /// The server does not count rows.
-    async fn rows_since(&self, found: &Found<E>, earlier: &str, exempt: &[String]) -> Answer<Change> {
+    async fn rows_since(
+        &self,
+        found: &ConnectedServer<E>,
+        earlier: &str,
+        exempt: &[String],
+    ) -> Answer<RowChange> {
         match earlier.strip_prefix(OF_ROWS) {
-            Some(earlier) => self.compare_reading(found, Scope::Rows(exempt), earlier).await,
-            None => self.compare_reading(found, Scope::Everything, earlier).await,
+            Some(earlier) => self.compare_reading(found, CounterScope::Rows(exempt), earlier).await,
+            None => self.compare_reading(found, CounterScope::Everything, earlier).await,
         }
     }
 
-    async fn uncounted_bytes(&self, found: &Found<E>) -> Answer<Option<u64>> {
+    async fn uncounted_bytes(&self, found: &ConnectedServer<E>) -> Answer<Option<u64>> {
         let tables = E::uncounted(&found.server.session, &self.spec.name).await?;
         Ok(tables.into_iter().map(|(_, bytes)| bytes).reduce(u64::saturating_add))
     }
 
-    async fn held(&self, found: &Found<E>, content: &str) -> Answer<String> {
-        Ok(format!("{content}/{}", self.reading(found, Scope::Everything).await?))
+    async fn held(&self, found: &ConnectedServer<E>, content: &str) -> Answer<String> {
+        Ok(format!("{content}/{}", self.reading(found, CounterScope::Everything).await?))
     }
 
-    async fn holds(&self, found: &Found<E>, proof: &Proof) -> Answer<(String, String, String)> {
+    async fn holds(
+        &self,
+        found: &ConnectedServer<E>,
+        proof: &BackupVerification,
+    ) -> Answer<(String, String, String)> {
         let proven = (proof.content.as_str(), proof.reprinted.sampled.as_slice());
         let (content, whole) = self.contents(found, &self.spec.name, proven, &std::convert::identity).await?;
         Ok((content, proof.content.clone(), whole))
     }
 
-    async fn written(&self, work: &Work, found: &Found<E>, held: Option<&str>) -> Answer<Written> {
+    async fn written(&self, work: &Work, found: &ConnectedServer<E>, held: Option<&str>) -> Answer<Written> {
         let content = match held.and_then(|text| text.split_once('/')) {
             Some((_, before))
-                if self.compare_reading(found, Scope::Everything, before).await? == Change::Rows(0) =>
+                if self.compare_reading(found, CounterScope::Everything, before).await?
+                    == RowChange::Rows(0) =>
             {
                 return Ok(Written::Nothing("by the server's statistics nothing was written"));
             }
@@ -78,14 +88,14 @@ impl<E: Engine> Writes for LoginAdapter<E> {
     }
 }
 
-/// Begins a reading of [`Scope::Rows`]. Up to 0.4.0 every reading was of everything.
+/// Begins a reading of [`CounterScope::Rows`]. Up to 0.4.0 every reading was of everything.
 const OF_ROWS: &str = "rows ";
 
 /// Precedes the checksum in a reading of a database with tables that the statistics do not cover.
 const CHECKSUM: char = '|';
 
 impl<E: Engine> LoginAdapter<E> {
-    async fn reading(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<String> {
+    async fn reading(&self, found: &ConnectedServer<E>, scope: CounterScope<'_>) -> Answer<String> {
         let statistics = self.statistics(found, scope).await?;
         Ok(match self.checksum(found, scope).await? {
             Some(checksum) => format!("{statistics}{CHECKSUM}{checksum}"),
@@ -93,32 +103,37 @@ impl<E: Engine> LoginAdapter<E> {
         })
     }
 
-    async fn compare_reading(&self, found: &Found<E>, scope: Scope<'_>, earlier: &str) -> Answer<Change> {
+    async fn compare_reading(
+        &self,
+        found: &ConnectedServer<E>,
+        scope: CounterScope<'_>,
+        earlier: &str,
+    ) -> Answer<RowChange> {
         let (before, checksum) = earlier.split_once(CHECKSUM).unwrap_or((earlier, ""));
         let now = self.statistics(found, scope).await?;
         let memory =
             |reading: &str| reading.split('/').next().filter(|memory| !memory.is_empty()).map(str::to_owned);
         if !stood_still(before, &now) {
             let remembers = memory(&now).is_some() && memory(before) == memory(&now);
-            return Ok(if remembers { Change::Uncounted } else { Change::Unknown });
+            return Ok(if remembers { RowChange::Uncounted } else { RowChange::Unknown });
         }
         Ok(match self.checksum(found, scope).await? {
-            Some(now) if now.is_empty() || checksum.is_empty() => Change::Unknown,
-            Some(now) if now != checksum => Change::Uncounted,
-            Some(_) | None => Change::Rows(0),
+            Some(now) if now.is_empty() || checksum.is_empty() => RowChange::Unknown,
+            Some(now) if now != checksum => RowChange::Uncounted,
+            Some(_) | None => RowChange::Rows(0),
         })
     }
 
     /// What the server remembers of writes, with what tells whether it forgot something. Whoever may not ask that knows nothing.
-    async fn statistics(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<String> {
+    async fn statistics(&self, found: &ConnectedServer<E>, scope: CounterScope<'_>) -> Answer<String> {
         let memory = nodes::memory(&found.server.session).await.unwrap_or_default();
         Ok(format!("{memory}/{}", nodes::counter(&found.server.session, &self.spec.name, scope).await?))
     }
 
     /// Of the tables that the statistics do not cover: none if there are none, and empty if they cannot be read within the limits.
-    async fn checksum(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<Option<String>> {
+    async fn checksum(&self, found: &ConnectedServer<E>, scope: CounterScope<'_>) -> Answer<Option<String>> {
         let mut tables = E::uncounted(&found.server.session, &self.spec.name).await?;
-        tables.retain(|(table, _)| !matches!(scope, Scope::Rows(exempt) if exempt.contains(table)));
+        tables.retain(|(table, _)| !matches!(scope, CounterScope::Rows(exempt) if exempt.contains(table)));
         if tables.is_empty() {
             return Ok(None);
         }

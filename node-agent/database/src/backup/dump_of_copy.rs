@@ -2,7 +2,7 @@
 //! once the log has its digest.
 
 use super::{
-    manifest::{DUMP_OF, Manifest, Proof},
+    manifest::{BackupVerification, DUMP_OF, Manifest},
     set::{BackupSet, Draft, place},
 };
 use crate::{Answer, shared::durable};
@@ -46,12 +46,12 @@ impl BackupSet {
     }
 
     /// Makes a set of the draft, which is restored with `make` and was verified as `proof` says.
-    pub(crate) fn finish_dump(&self, draft: Draft, make: Make, proof: Proof) -> Answer<()> {
+    pub(crate) fn finish_dump(&self, draft: Draft, make: Make, proof: BackupVerification) -> Answer<()> {
         let (set, files) = (self.dump_name(), Draft::seal_files(&draft.directory)?);
         let mut manifest = Manifest { set, files, make, ..self.manifest.clone() };
         manifest.make.insert(DUMP_OF.to_owned(), self.manifest.set.clone());
         let dump = draft.finish(&manifest)?;
-        dump.keep_proof(&Proof { manifest: dump.digest.clone(), ..proof })
+        dump.keep_proof(&BackupVerification { manifest: dump.digest.clone(), ..proof })
     }
 
     /// Replaces what a failed attempt has written with the reason.

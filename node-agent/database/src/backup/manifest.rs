@@ -96,7 +96,7 @@ impl fmt::Display for WriteMark {
     }
 }
 
-impl Proof {
+impl BackupVerification {
     /// What the live database read like when it was proven, for whoever compares it with itself later; empty where nobody knows.
     pub fn of_live(&self) -> &str {
         if self.reprinted.is_empty() { &self.content } else { &self.reprinted.live }
@@ -105,7 +105,7 @@ impl Proof {
 
 /// That the set was restored beside and found equal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proof {
+pub struct BackupVerification {
     /// [`FORMAT`].
     pub format: u32,
     /// BLAKE3 of the manifest it is about.

@@ -1,6 +1,6 @@
 //! One backup set on disk: made beside, sealed by its manifest, found only when whole.
 
-use super::manifest::{FORMAT, FileEntry, Manifest, Proof};
+use super::manifest::{BackupVerification, FORMAT, FileEntry, Manifest};
 use crate::shared::{
     durable,
     refusal::{Answer, DatabaseCode, Refusal},
@@ -215,13 +215,13 @@ impl BackupSet {
     }
 
     /// The proof, if it is about this manifest.
-    pub fn proof(&self) -> Answer<Option<Proof>> {
-        let proof = read::<Proof>(&self.directory.join(PROOF))?.map(|(proof, _digest)| proof);
+    pub fn proof(&self) -> Answer<Option<BackupVerification>> {
+        let proof = read::<BackupVerification>(&self.directory.join(PROOF))?.map(|(proof, _digest)| proof);
         Ok(proof.filter(|proof| proof.format == FORMAT && proof.manifest == self.digest))
     }
 
     /// The proof of this rollout, with what it found.
-    pub fn proven_in(&self, rollout: RolloutId) -> Answer<Proof> {
+    pub fn proven_in(&self, rollout: RolloutId) -> Answer<BackupVerification> {
         let proof = self.proof()?.filter(|proof| proof.rollout == rollout && !proof.content.is_empty());
         proof.ok_or_else(|| {
             DatabaseCode::BackupUnproven.refuse(format!(
@@ -232,7 +232,7 @@ impl BackupSet {
     }
 
     /// Keeps the proof with the set.
-    pub fn keep_proof(&self, proof: &Proof) -> Answer<()> {
+    pub fn keep_proof(&self, proof: &BackupVerification) -> Answer<()> {
         write(&self.directory.join(PROOF), proof)
     }
 }

@@ -4,8 +4,8 @@ use crate::{Answer, DatabaseCode};
 use lockkeeper_core::{
     cluster::DatabaseSpec,
     ids::DatabaseName,
-    inventory::{Difference, Inventory, Verdict},
-    spec::BackupMethod,
+    inventory::{Inventory, InventoryVerdict, PropertyDifference},
+    spec::BackupMethodKind,
 };
 
 /// How many differences are told; more would not help anybody.
@@ -22,17 +22,17 @@ pub fn same(
     spec: &DatabaseSpec,
 ) -> Answer<Vec<String>> {
     let text = match super::compare::computing(|| live.compare(copy, &spec.accept_differences)) {
-        Verdict::Same(accepted) => {
+        InventoryVerdict::Same(accepted) => {
             let told = listed(&accepted).into_iter().map(|(told, _)| format!("accepted: {told}"));
             return Ok(told.take(TOLD).collect());
         }
-        Verdict::Differs(lines) => {
+        InventoryVerdict::Differs(lines) => {
             let methods = spec.engine.capabilities().backup_methods;
-            let has_copy = methods.iter().any(|(_, method)| *method == BackupMethod::Copy);
+            let has_copy = methods.iter().any(|(_, method)| *method == BackupMethodKind::Copy);
             let other = if has_copy { ". backup_method = \"copy\" needs no dump" } else { "" };
             format!("{}{other}", lines[..lines.len().min(TOLD)].join("; "))
         }
-        Verdict::Unclassified(differences) => {
+        InventoryVerdict::Unclassified(differences) => {
             let all = listed(&differences);
             let (told, entries): (Vec<_>, Vec<_>) = all.iter().take(TOLD).cloned().unzip();
             let more =
@@ -55,8 +55,8 @@ pub fn but(otherwise: &[String]) -> String {
 }
 
 /// Each difference in words, with the entry that accepts it. A property that differs on many objects is one difference.
-fn listed(differences: &[Difference]) -> Vec<(String, String)> {
-    let alike = |a: &Difference, b: &Difference| {
+fn listed(differences: &[PropertyDifference]) -> Vec<(String, String)> {
+    let alike = |a: &PropertyDifference, b: &PropertyDifference| {
         (a.property.kind, &a.property.name) == (b.property.kind, &b.property.name)
     };
     let mut all = Vec::new();
@@ -73,7 +73,7 @@ fn listed(differences: &[Difference]) -> Vec<(String, String)> {
 }
 
 /// With both values, from shortly before they begin to differ.
-fn described(difference: &Difference) -> String {
+fn described(difference: &PropertyDifference) -> String {
     let [live, restored] = [&difference.live, &difference.restored].map(Option::as_deref);
     let equal = live
         .unwrap_or_default()

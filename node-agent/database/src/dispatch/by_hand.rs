@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Engine, WayBack},
+    cluster::{BackupMethod, DatabaseSpec, Engine},
     ids::{DatabaseName, Token},
     plan::{
         Plan,
@@ -119,16 +119,16 @@ pub fn backup(plan: &Plan, action: &DatabaseAction) -> Vec<String> {
 }
 
 /// Everybody out.
-pub fn shut(plan: &Plan, name: &DatabaseName) -> Vec<String> {
+pub fn lock_out(plan: &Plan, name: &DatabaseName) -> Vec<String> {
     let Some(spec) = spec(plan, name) else { return unknown(name) };
     match spec.engine {
         Engine::Postgres => {
             let mut lines = sessions(plan, name);
-            lines.extend(postgres::shut(spec, end_sessions(spec, None)));
+            lines.extend(postgres::lock_out(spec, end_sessions(spec, None)));
             lines
         }
-        Engine::Mariadb | Engine::Mysql => mariadb::shut(spec),
-        Engine::Sqlserver => sqlserver::shut(spec),
+        Engine::Mariadb | Engine::Mysql => mariadb::lock_out(spec),
+        Engine::Sqlserver => sqlserver::lock_out(spec),
         Engine::Sqlite => {
             let link = word(&format!("{}/current", directory(spec)));
             vec![format!("readlink {link}   # write it down"), format!("rm {link}")]
@@ -246,11 +246,11 @@ pub fn open(plan: &Plan, name: &DatabaseName, captured: Option<&str>) -> Vec<Str
                 "select live from door_1 where stem = '{}' order by generation desc, idx desc limit 1",
                 spec.name.replace('\'', "''")
             );
-            let ledger = word(&format!("{directory}/ledger.db"));
+            let fencing_table = word(&format!("{directory}/ledger.db"));
             vec![
                 format!("ls -l {}   # the files; .fenced ones are never linked again", word(directory)),
                 format!(
-                    "test -e {link} || ln -s \"$(sqlite3 -readonly {ledger} {})\" {link}",
+                    "test -e {link} || ln -s \"$(sqlite3 -readonly {fencing_table} {})\" {link}",
                     word(&query),
                     link = word(&format!("{directory}/current"))
                 ),
@@ -261,17 +261,19 @@ pub fn open(plan: &Plan, name: &DatabaseName, captured: Option<&str>) -> Vec<Str
 }
 
 /// Takes the way in of a grant's holder away. Before anything else is given back.
-pub fn holder_out(plan: &Plan, name: &DatabaseName, token: Token) -> Vec<String> {
+pub fn lock_out_migration(plan: &Plan, name: &DatabaseName, token: Token) -> Vec<String> {
     let Some(spec) = spec(plan, name) else { return unknown(name) };
     match spec.engine {
         Engine::Postgres => {
             let mut lines = Vec::new();
             password(spec, &mut lines);
-            lines.extend(postgres::holder_out(spec, name, token, |login| end_sessions(spec, Some(login))));
+            lines.extend(postgres::lock_out_migration(spec, name, token, |login| {
+                end_sessions(spec, Some(login))
+            }));
             lines
         }
-        Engine::Mariadb | Engine::Mysql => mariadb::holder_out(spec, name, token),
-        Engine::Sqlserver => sqlserver::holder_out(spec, name, token),
+        Engine::Mariadb | Engine::Mysql => mariadb::lock_out_migration(spec, name, token),
+        Engine::Sqlserver => sqlserver::lock_out_migration(spec, name, token),
         Engine::Sqlite => {
             let file =
                 format!("{}/{}-{}-{}.db", directory(spec), spec.name, token.generation.0, token.index.0);
@@ -294,7 +296,7 @@ pub fn restore(plan: &Plan, name: &DatabaseName, set: &str) -> Vec<String> {
             word(&format!("{set}/manifest.json"))
         ),
     ];
-    if matches!(spec.way_back, WayBack::Copy | WayBack::Tablespaces { .. }) {
+    if matches!(spec.backup_method, BackupMethod::Copy | BackupMethod::Tablespaces { .. }) {
         lines.push(format!(
             "# if the copy on the server is gone, restore its dump instead, which is in {set}-dump"
         ));

@@ -13,7 +13,7 @@ use crate::{
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Door, Engine},
+    cluster::{DatabaseSpec, Engine, LockoutMethod},
     ids::DatabaseName,
 };
 use std::ops::ControlFlow;
@@ -24,35 +24,37 @@ pub fn adapter(
     spec: &DatabaseSpec,
     means: &Means,
 ) -> Result<Box<dyn DatabaseAdapter>, Failure> {
-    match (spec.engine, spec.door) {
-        (Engine::Postgres, Door::Login) => {
+    match (spec.engine, spec.lockout) {
+        (Engine::Postgres, LockoutMethod::Login) => {
             Ok(Box::new(postgres::Postgres::new(name.clone(), spec.clone(), means.clone())))
         }
-        (Engine::Mariadb | Engine::Mysql, Door::Login) => {
+        (Engine::Mariadb | Engine::Mysql, LockoutMethod::Login) => {
             Ok(Box::new(mariadb::MariaDb::new(name.clone(), spec.clone(), means.clone())))
         }
-        (Engine::Sqlserver, Door::Login) => {
+        (Engine::Sqlserver, LockoutMethod::Login) => {
             Ok(Box::new(sqlserver::SqlServer::new(name.clone(), spec.clone(), means.clone())))
         }
-        (Engine::Sqlite, Door::PathPerEpoch) if matches!(spec.name.as_str(), "" | "ledger" | "current") => {
+        (Engine::Sqlite, LockoutMethod::PathPerEpoch)
+            if matches!(spec.name.as_str(), "" | "ledger" | "current") =>
+        {
             let why = format!("{name}: a SQLite database cannot be called {:?}", spec.name);
             Err(DatabaseCode::Unsupported.refuse(why).into())
         }
         #[cfg(windows)]
-        (Engine::Sqlite, Door::PathPerEpoch) => {
+        (Engine::Sqlite, LockoutMethod::PathPerEpoch) => {
             let why = format!("{name}: an agent on Windows cannot manage a SQLite database");
             Err(DatabaseCode::Unsupported.refuse(why).into())
         }
         #[cfg(unix)]
-        (Engine::Sqlite, Door::PathPerEpoch) => {
+        (Engine::Sqlite, LockoutMethod::PathPerEpoch) => {
             Ok(Box::new(sqlite::Sqlite::new(name.clone(), spec.clone(), means)))
         }
         (
             engine @ (Engine::Postgres | Engine::Mariadb | Engine::Mysql | Engine::Sqlserver),
-            door @ Door::PathPerEpoch,
+            lockout @ LockoutMethod::PathPerEpoch,
         )
-        | (engine @ Engine::Sqlite, door @ Door::Login) => Err(DatabaseCode::Unsupported
-            .refuse(format!("{name}: {engine:?} does not support the lockout method {door:?}"))
+        | (engine @ Engine::Sqlite, lockout @ LockoutMethod::Login) => Err(DatabaseCode::Unsupported
+            .refuse(format!("{name}: {engine:?} does not support the lockout method {lockout:?}"))
             .into()),
     }
 }
@@ -83,9 +85,9 @@ pub async fn self_test(
         }
         #[cfg(windows)]
         Engine::Sqlite => {
-            use crate::self_test::{Outcome, check};
+            use crate::self_test::{CheckOutcome, check};
             let mut recorder = run.recorder;
-            recorder.skip(check::SCRATCH, Outcome::NotTried, "SQLite needs a Linux host");
+            recorder.skip(check::SCRATCH, CheckOutcome::NotTried, "SQLite needs a Linux host");
             recorder.finish()
         }
     }

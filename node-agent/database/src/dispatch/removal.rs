@@ -10,11 +10,11 @@ use crate::{
 };
 use lockkeeper_core::{
     cluster::Engine,
-    leftovers::{Server, ServerTraces},
+    leftovers::{FencingServer, ServerTraces},
 };
 
 /// Asks the instance that takes writes. With `clean`, it then runs the statements that it returns.
-pub async fn traces(server: &Server, means: &Means, clean: bool) -> Answer<ServerTraces> {
+pub async fn traces(server: &FencingServer, means: &Means, clean: bool) -> Answer<ServerTraces> {
     let spec = &server.access;
     let admin =
         spec.admin.as_ref().ok_or_else(|| DatabaseCode::Admin.refuse("the cluster file has no `admin`"))?;

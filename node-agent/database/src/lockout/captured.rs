@@ -1,6 +1,6 @@
 //! What a `login` door took and must give back, as the text that is journalled, replicated and read back.
 
-use super::ledger::{DoorState, LedgerRows};
+use super::fencing_table::{FencingRows, LockoutState};
 use crate::shared::refusal::{Answer, DatabaseCode};
 use lockkeeper_agent::host::Work;
 use serde::{Deserialize, Serialize};
@@ -46,9 +46,9 @@ impl CapturedLogins {
 }
 
 /// What the group has taken in all: what an earlier act took and is not given back, and what is taken now.
-pub fn taken(work: &Work, rows: &LedgerRows, now: BTreeSet<String>) -> Answer<CapturedLogins> {
-    let mut captured = match rows.door(&work.cluster) {
-        Some(door) if door.state != DoorState::Open => CapturedLogins::parse(&door.captured)?,
+pub fn taken(work: &Work, rows: &FencingRows, now: BTreeSet<String>) -> Answer<CapturedLogins> {
+    let mut captured = match rows.lockout(&work.cluster) {
+        Some(lockout) if lockout.state != LockoutState::Open => CapturedLogins::parse(&lockout.captured)?,
         Some(_) | None => CapturedLogins::default(),
     };
     captured.logins.extend(now);
@@ -56,17 +56,17 @@ pub fn taken(work: &Work, rows: &LedgerRows, now: BTreeSet<String>) -> Answer<Ca
 }
 
 /// Whether the group keeps the door shut now.
-pub fn is_shut(work: &Work, rows: &LedgerRows) -> bool {
-    rows.door(&work.cluster).is_some_and(|door| door.state != DoorState::Open)
+pub fn is_locked_out(work: &Work, rows: &FencingRows) -> bool {
+    rows.lockout(&work.cluster).is_some_and(|lockout| lockout.state != LockoutState::Open)
 }
 
 /// What is to be given back: what the ledger says is taken, of which the step's captured value must be a part. When
 /// nothing is taken, because the door was never shut or an earlier act opened it, the captured value itself.
-pub fn wanted(work: &Work, rows: &LedgerRows) -> Answer<BTreeSet<String>> {
+pub fn wanted(work: &Work, rows: &FencingRows) -> Answer<BTreeSet<String>> {
     let captured = CapturedLogins::parse(work.captured.as_deref().unwrap_or_default())?.logins;
-    let taken = match rows.door(&work.cluster) {
-        Some(door) if door.state != DoorState::Open || door.token == work.token => {
-            CapturedLogins::parse(&door.captured)?.logins
+    let taken = match rows.lockout(&work.cluster) {
+        Some(lockout) if lockout.state != LockoutState::Open || lockout.token == work.token => {
+            CapturedLogins::parse(&lockout.captured)?.logins
         }
         Some(_) | None => return Ok(captured),
     };

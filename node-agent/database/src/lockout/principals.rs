@@ -74,8 +74,8 @@ pub fn sort(
 }
 
 /// Who is never disabled by us: the administrator and the holder of an open grant.
-pub fn ours(admin: &str, holder: Option<&str>) -> BTreeSet<String> {
-    [Some(admin), holder].into_iter().flatten().map(str::to_owned).collect()
+pub fn ours(admin: &str, migration_login: Option<&str>) -> BTreeSet<String> {
+    [Some(admin), migration_login].into_iter().flatten().map(str::to_owned).collect()
 }
 
 /// Refuses while somebody could open the door whatever it does.
@@ -93,7 +93,7 @@ pub fn no_leak(sorted: &Sorted) -> Answer<()> {
         return Ok(());
     }
     let named: Vec<&str> = sorted.disable.iter().map(String::as_str).collect();
-    Err(DatabaseCode::DoorLeaks.refuse(format!("{} can log in despite the lockout", named.join(", "))))
+    Err(DatabaseCode::LockoutLeaks.refuse(format!("{} can log in despite the lockout", named.join(", "))))
 }
 
 #[cfg(test)]

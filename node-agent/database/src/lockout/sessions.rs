@@ -109,22 +109,22 @@ pub enum SessionClass {
     /// Lockkeeper's own.
     Ours,
     /// The holder of the open grant.
-    Holder,
+    Migration,
     /// Declared, and either unable to write or declared with host and program; or the provider's.
     Infrastructure(&'static str),
     /// Not declared, and unable to write.
     Reader,
     /// Not declared, and able to write or not known.
-    Stranger,
+    UnknownClient,
 }
 
 /// What sessions are judged by.
 #[derive(Debug)]
-pub struct Judge<'a> {
+pub struct SessionClassifier<'a> {
     /// The administrator's login.
     pub admin: &'a str,
     /// The login of the open grant.
-    pub holder: Option<&'a str>,
+    pub migration_login: Option<&'a str>,
     /// A login that counts as the holder's, but only in this database.
     pub service: Option<&'a str>,
     /// What the cluster file declares.
@@ -135,7 +135,7 @@ pub struct Judge<'a> {
     pub confined_to: Option<&'a str>,
 }
 
-impl Judge<'_> {
+impl SessionClassifier<'_> {
     /// What is declared of this login at this host, whatever the program.
     fn declared(&self, seen: &DatabaseSession) -> impl Iterator<Item = &Infrastructure> {
         let here = |entry: &&Infrastructure| entry.host.is_empty() || entry.host == seen.address;
@@ -153,8 +153,8 @@ impl Judge<'_> {
     }
 
     /// Whether a session under another login is the holder's.
-    fn acts_for_holder(&self, seen: &DatabaseSession) -> bool {
-        self.service == Some(&seen.login) || (self.holder.is_some() && seen.kind == AS_DEFINER)
+    fn acts_for_migration(&self, seen: &DatabaseSession) -> bool {
+        self.service == Some(&seen.login) || (self.migration_login.is_some() && seen.kind == AS_DEFINER)
     }
 
     /// Judges one session.
@@ -163,8 +163,8 @@ impl Judge<'_> {
         if is_beyond || (seen.login == self.admin && seen.program == PROGRAM) {
             return SessionClass::Ours;
         }
-        if self.holder == Some(&seen.login) || self.acts_for_holder(seen) {
-            return SessionClass::Holder;
+        if self.migration_login == Some(&seen.login) || self.acts_for_migration(seen) {
+            return SessionClass::Migration;
         }
         if seen.kind == PROVIDERS_SESSION {
             return SessionClass::Infrastructure("cannot be locked out");
@@ -186,20 +186,20 @@ impl Judge<'_> {
                 SessionClass::Infrastructure("declared with host and program, can write")
             }
             (false, false) => SessionClass::Reader,
-            (true | false, true) => SessionClass::Stranger,
+            (true | false, true) => SessionClass::UnknownClient,
         }
     }
 }
 
 /// A reading of the sessions, sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClassifiedSessions {
     /// Who must not be there.
-    pub strangers: Vec<DatabaseSession>,
+    pub unknown_clients: Vec<DatabaseSession>,
     /// Undeclared, cannot write; ended when the door shuts.
     pub readers: Vec<DatabaseSession>,
     /// Sessions of the holder.
-    pub holder: Vec<DatabaseSession>,
+    pub migration_sessions: Vec<DatabaseSession>,
     /// Tolerated, each with its reason.
     pub tolerated: Vec<String>,
 }
@@ -208,14 +208,14 @@ pub struct Reading {
 pub async fn named(
     session: &impl Sessions,
     database: &str,
-    judge: &Judge<'_>,
+    classifier: &SessionClassifier<'_>,
 ) -> Answer<Vec<DatabaseSession>> {
     let mut present = session.inside(database).await?;
-    if present.iter().any(|seen| judge.is_untold(seen)) {
+    if present.iter().any(|seen| classifier.is_untold(seen)) {
         tokio::time::sleep(SAMPLE_GAP).await;
         let later = session.inside(database).await?;
         let again = |seen: DatabaseSession| {
-            if judge.is_untold(&seen) {
+            if classifier.is_untold(&seen) {
                 later.iter().find(|now| now.pid == seen.pid).cloned()
             } else {
                 Some(seen)
@@ -227,31 +227,35 @@ pub async fn named(
 }
 
 /// Reads and sorts the sessions of `database` once.
-pub async fn read(session: &impl Sessions, database: &str, judge: &Judge<'_>) -> Answer<Reading> {
-    let mut reading = Reading::default();
-    for seen in named(session, database, judge).await? {
-        match judge.standing(&seen) {
+pub async fn read(
+    session: &impl Sessions,
+    database: &str,
+    classifier: &SessionClassifier<'_>,
+) -> Answer<ClassifiedSessions> {
+    let mut reading = ClassifiedSessions::default();
+    for seen in named(session, database, classifier).await? {
+        match classifier.standing(&seen) {
             SessionClass::Ours => {}
-            SessionClass::Holder => reading.holder.push(seen),
+            SessionClass::Migration => reading.migration_sessions.push(seen),
             SessionClass::Infrastructure(why) => reading.tolerated.push(format!("{seen} ({why})")),
             SessionClass::Reader => reading.readers.push(seen),
-            SessionClass::Stranger => reading.strangers.push(seen),
+            SessionClass::UnknownClient => reading.unknown_clients.push(seen),
         }
     }
     Ok(reading)
 }
 
 /// The refusal that names strangers.
-pub fn forgotten(database: &str, strangers: &[DatabaseSession]) -> Refusal {
-    let named: Vec<String> = strangers.iter().map(ToString::to_string).collect();
+pub fn forgotten(database: &str, unknown_clients: &[DatabaseSession]) -> Refusal {
+    let named: Vec<String> = unknown_clients.iter().map(ToString::to_string).collect();
     DatabaseCode::ForgottenNode
         .refuse(format!("{database} has an unknown client: {}; nothing was ended", named.join("; ")))
 }
 
 /// The same finding has another name once the door is shut: it should have been impossible.
-pub fn after_shut(refusal: Refusal) -> Refusal {
+pub fn after_lockout(refusal: Refusal) -> Refusal {
     if refusal.code == DatabaseCode::ForgottenNode {
-        return DatabaseCode::StrangerAfterShut.refuse(refusal.text);
+        return DatabaseCode::ClientAfterLockout.refuse(refusal.text);
     }
     refusal
 }
@@ -260,9 +264,9 @@ pub fn after_shut(refusal: Refusal) -> Refusal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whom<'a> {
     /// Everybody but us, the tolerated and the holder.
-    AllButHolder,
+    AllButMigration,
     /// The holder alone, in every database of the server.
-    Holder,
+    Migration,
     /// Strangers that come from these addresses.
     From(&'a BTreeSet<ClientAddress>),
     /// The same, but only those that do nothing.
@@ -273,36 +277,36 @@ pub enum Whom<'a> {
 pub async fn end(
     session: &impl Sessions,
     database: &str,
-    judge: &Judge<'_>,
+    classifier: &SessionClassifier<'_>,
     whom: Whom<'_>,
     samples: u32,
 ) -> Answer<Vec<DatabaseSession>> {
     let mut ended: Vec<DatabaseSession> = Vec::new();
     let mut quiet = 0;
     for _round in 0..KILL_ROUNDS {
-        let present = match (whom, judge.holder) {
-            (Whom::AllButHolder, _) => {
-                let reading = read(session, database, judge).await?;
-                [reading.strangers, reading.readers].concat()
+        let present = match (whom, classifier.migration_login) {
+            (Whom::AllButMigration, _) => {
+                let reading = read(session, database, classifier).await?;
+                [reading.unknown_clients, reading.readers].concat()
             }
-            (Whom::Holder, Some(login)) => {
+            (Whom::Migration, Some(login)) => {
                 let mut present = session.of_login(login).await?;
                 let inside = session.inside(database).await?.into_iter();
                 present.extend(inside.filter(|seen| {
                     seen.login != login
-                        && judge.acts_for_holder(seen)
-                        && judge.standing(seen) == SessionClass::Holder
+                        && classifier.acts_for_migration(seen)
+                        && classifier.standing(seen) == SessionClass::Migration
                 }));
                 present
             }
-            (Whom::Holder, None) => Vec::new(),
+            (Whom::Migration, None) => Vec::new(),
             (Whom::From(addresses), _) => {
-                let reading = read(session, database, judge).await?;
-                reading.strangers.into_iter().filter(|seen| seen.is_from(addresses)).collect()
+                let reading = read(session, database, classifier).await?;
+                reading.unknown_clients.into_iter().filter(|seen| seen.is_from(addresses)).collect()
             }
             (Whom::IdleFrom(addresses), _) => {
-                let reading = read(session, database, judge).await?;
-                reading.strangers.into_iter().filter(|seen| seen.is_idle_from(addresses)).collect()
+                let reading = read(session, database, classifier).await?;
+                reading.unknown_clients.into_iter().filter(|seen| seen.is_idle_from(addresses)).collect()
             }
         };
         if present.is_empty() {
@@ -329,27 +333,35 @@ pub async fn end(
 }
 
 /// Whoever appeared after the door was shut is ended, and refused by name: a person looks why.
-pub async fn nobody_appeared(session: &impl Sessions, database: &str, judge: &Judge<'_>) -> Answer<()> {
-    if visitors(session, database, judge).await?.is_empty() {
+pub async fn nobody_appeared(
+    session: &impl Sessions,
+    database: &str,
+    classifier: &SessionClassifier<'_>,
+) -> Answer<()> {
+    if visitors(session, database, classifier).await?.is_empty() {
         return Ok(());
     }
-    Err(appeared(database, &end(session, database, judge, Whom::AllButHolder, 1).await?))
+    Err(appeared(database, &end(session, database, classifier, Whom::AllButMigration, 1).await?))
 }
 
 /// Who is in the database although its door is shut.
 pub async fn visitors(
     session: &impl Sessions,
     database: &str,
-    judge: &Judge<'_>,
+    classifier: &SessionClassifier<'_>,
 ) -> Answer<Vec<DatabaseSession>> {
-    let reading = read(session, database, judge).await?;
-    Ok([reading.strangers, reading.readers].concat())
+    let reading = read(session, database, classifier).await?;
+    Ok([reading.unknown_clients, reading.readers].concat())
 }
 
 /// Ends who is there now, by one look, and refuses them by name. For a session that holds the ledger's lock, in which a
 /// second look may show the same; who stays is seen by the next watch.
-pub async fn turn_out(session: &impl Sessions, database: &str, judge: &Judge<'_>) -> Answer<()> {
-    let visitors = visitors(session, database, judge).await?;
+pub async fn turn_out(
+    session: &impl Sessions,
+    database: &str,
+    classifier: &SessionClassifier<'_>,
+) -> Answer<()> {
+    let visitors = visitors(session, database, classifier).await?;
     for seen in &visitors {
         session.end(seen).await?;
     }
@@ -358,7 +370,7 @@ pub async fn turn_out(session: &impl Sessions, database: &str, judge: &Judge<'_>
 
 fn appeared(database: &str, ended: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = ended.iter().map(ToString::to_string).collect();
-    DatabaseCode::StrangerAfterShut
+    DatabaseCode::ClientAfterLockout
         .refuse(format!("{database} had sessions despite the lockout; they were ended: {}", named.join("; ")))
 }
 
@@ -366,17 +378,17 @@ fn appeared(database: &str, ended: &[DatabaseSession]) -> Refusal {
 pub async fn prove_quiet(
     session: &impl Sessions,
     database: &str,
-    judge: &Judge<'_>,
+    classifier: &SessionClassifier<'_>,
     samples: u32,
-) -> Answer<Reading> {
-    let mut last = Reading::default();
+) -> Answer<ClassifiedSessions> {
+    let mut last = ClassifiedSessions::default();
     for sample in 0..samples {
         if sample > 0 {
             tokio::time::sleep(SAMPLE_GAP).await;
         }
-        last = read(session, database, judge).await?;
-        if !last.strangers.is_empty() {
-            return Err(forgotten(database, &last.strangers));
+        last = read(session, database, classifier).await?;
+        if !last.unknown_clients.is_empty() {
+            return Err(forgotten(database, &last.unknown_clients));
         }
         session.none_prepared(database).await?;
     }
@@ -384,7 +396,7 @@ pub async fn prove_quiet(
 }
 
 /// Who else was there, for the evidence.
-pub fn told(reading: &Reading) -> String {
+pub fn told(reading: &ClassifiedSessions) -> String {
     let mut text = String::new();
     if !reading.tolerated.is_empty() {
         text.push_str("; declared: ");

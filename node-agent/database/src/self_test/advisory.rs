@@ -1,7 +1,7 @@
 //! The self-test's work on a server of MariaDB, MySQL or SQL Server. Scratch logins are created as temporary ones are.
 
 use super::{
-    Extras, Names, Recorder,
+    Extras, Recorder, ScratchNames,
     names::PREFIX,
     server::{Client, FencingUse, Leftover, Reachable, Scratch, Server, leftovers, new_login},
 };
@@ -10,8 +10,8 @@ use crate::{
     acts::LoginAdapter,
     advisory::{
         Engine,
-        ledger::LEDGER,
-        session::{Protocol, Session},
+        fencing_table::FENCING_DATABASE,
+        session::{AdvisorySession, Protocol},
     },
     lockout::sessions::Sessions as _,
     shared::{
@@ -40,34 +40,34 @@ pub(crate) trait Statements: Engine {
     const FENCING_TABLES: &'static str;
 
     /// See [`Server::missing_privileges`].
-    async fn missing_privileges(session: &Session<Self>) -> Answer<Vec<String>>;
+    async fn missing_privileges(session: &AdvisorySession<Self>) -> Answer<Vec<String>>;
 
     /// Creates a database.
     fn create_database(name: &str) -> Vec<String>;
 
     /// Drops a scratch database, whoever is in it.
-    async fn drop_database(session: &Session<Self>, name: &str) -> Answer<()>;
+    async fn drop_database(session: &AdvisorySession<Self>, name: &str) -> Answer<()>;
 
     /// Drops a scratch login, with its sessions.
-    async fn drop_login(session: &Session<Self>, name: &str) -> Answer<()>;
+    async fn drop_login(session: &AdvisorySession<Self>, name: &str) -> Answer<()>;
 
     /// The databases of which the server keeps backups by itself.
-    async fn backed_up(_session: &Session<Self>) -> Answer<Vec<String>> {
+    async fn backed_up(_session: &AdvisorySession<Self>) -> Answer<Vec<String>> {
         Ok(Vec::new())
     }
 
     /// Removes those of one.
-    async fn remove_backups(_session: &Session<Self>, _database: &str) -> Answer<()> {
+    async fn remove_backups(_session: &AdvisorySession<Self>, _database: &str) -> Answer<()> {
         Ok(())
     }
 
     /// The server's jobs that belong to scratch databases.
-    async fn jobs(_session: &Session<Self>) -> Answer<Vec<String>> {
+    async fn jobs(_session: &AdvisorySession<Self>) -> Answer<Vec<String>> {
         Ok(Vec::new())
     }
 
     /// Removes one, unless it is gone.
-    async fn remove_job(_session: &Session<Self>, _name: &str) -> Answer<()> {
+    async fn remove_job(_session: &AdvisorySession<Self>, _name: &str) -> Answer<()> {
         Ok(())
     }
 
@@ -75,7 +75,7 @@ pub(crate) trait Statements: Engine {
     async fn try_extras(
         _adapter: &LoginAdapter<Self>,
         _extras: Extras,
-        _names: &Names,
+        _names: &ScratchNames,
         _recorder: &mut Recorder<'_>,
     ) {
     }
@@ -87,7 +87,7 @@ struct Tested<'a, E: Protocol> {
     admin: Login,
     version: String,
     /// Holds the lock, and does nothing else.
-    turn: Session<E>,
+    turn: AdvisorySession<E>,
 }
 
 #[async_trait]
@@ -96,7 +96,7 @@ impl<E: Statements> Reachable for LoginAdapter<E> {
         let mut listed = self.listed()?;
         listed.extend(E::resolve(&self.spec).await?);
         let admin = self.login().await?;
-        let mut found = E::find(&listed, &admin, E::HOME, Purpose::Ledger).await?;
+        let mut found = E::find(&listed, &admin, E::HOME, Purpose::FencingTable).await?;
         E::identify(&self.spec, &mut found)?;
         E::check_engine(&self.spec, &found)?;
         let version = found.session.value(E::VERSION).await?;
@@ -109,18 +109,18 @@ impl<E: Statements> Reachable for LoginAdapter<E> {
         }))
     }
 
-    async fn try_extras(&self, extras: Extras, names: &Names, recorder: &mut Recorder<'_>) {
+    async fn try_extras(&self, extras: Extras, names: &ScratchNames, recorder: &mut Recorder<'_>) {
         E::try_extras(self, extras, names, recorder).await;
     }
 }
 
 impl<E: Statements> Tested<'_, E> {
-    async fn session(&self) -> Answer<Session<E>> {
+    async fn session(&self) -> Answer<AdvisorySession<E>> {
         Ok(E::reach(&self.instance, &self.admin, E::HOME, Purpose::Restore).await?.session)
     }
 
     /// A locked login with all privileges on `database`.
-    async fn create_login(&self, session: &Session<E>, login: &Login, database: &str) -> Answer<()> {
+    async fn create_login(&self, session: &AdvisorySession<E>, login: &Login, database: &str) -> Answer<()> {
         let spec = DatabaseSpec { name: database.to_owned(), ..self.spec.clone() };
         for statement in E::made(&spec, &login.user, &E::verifier_for(&spec)(&login.password)) {
             session.run(&statement).await?;
@@ -128,7 +128,7 @@ impl<E: Statements> Tested<'_, E> {
         Ok(())
     }
 
-    async fn fencing_use(session: &Session<E>) -> Answer<FencingUse> {
+    async fn fencing_use(session: &AdvisorySession<E>) -> Answer<FencingUse> {
         if session.value(E::MADE).await? != "1" {
             return Ok(FencingUse::of(&[]));
         }
@@ -161,14 +161,15 @@ impl<E: Statements> Server for Tested<'_, E> {
             self.create_login(&session, login, &database).await?;
             session.run(&E::on(&login.user)).await?;
         }
-        if !session.column(E::DATABASES).await?.iter().any(|name| name.eq_ignore_ascii_case(LEDGER)) {
+        if !session.column(E::DATABASES).await?.iter().any(|name| name.eq_ignore_ascii_case(FENCING_DATABASE))
+        {
             self.create_login(&session, &new_login(names.fencing_marker()), &names.neighbour()).await?;
         }
         Ok(())
     }
 
     async fn log_in(&self, login: &Login, database: &str) -> Answer<Option<Box<dyn Client>>> {
-        let session = E::open(&self.instance, Some(database), login, Purpose::Ledger).await?;
+        let session = E::open(&self.instance, Some(database), login, Purpose::FencingTable).await?;
         Ok(session.map(|session| Box::new(session) as Box<dyn Client>))
     }
 
@@ -179,7 +180,7 @@ impl<E: Statements> Server for Tested<'_, E> {
     async fn leftovers(&self) -> Answer<Vec<Leftover>> {
         let session = self.session().await?;
         let databases = session.column(E::DATABASES).await?;
-        let has_fencing = databases.iter().any(|name| name == LEDGER);
+        let has_fencing = databases.iter().any(|name| name == FENCING_DATABASE);
         let fencing = if has_fencing { Some(Self::fencing_use(&session).await?) } else { None };
         let mut all = leftovers(databases, session.column(E::LOGINS).await?, fencing);
         all.extend(E::backed_up(&session).await?.into_iter().map(Leftover::Backups));
@@ -208,9 +209,9 @@ impl<E: Statements> Server for Tested<'_, E> {
                 // Under this lock no upgrade can begin to use it.
                 E::lock(&session).await?;
                 if Self::fencing_use(&session).await?.others {
-                    return Err(DatabaseCode::Ledger.refuse("an upgrade has just begun to use it"));
+                    return Err(DatabaseCode::FencingTable.refuse("an upgrade has just begun to use it"));
                 }
-                session.run(&format!("drop database {LEDGER}")).await?;
+                session.run(&format!("drop database {FENCING_DATABASE}")).await?;
                 E::release(&session).await
             }
         }
@@ -218,7 +219,7 @@ impl<E: Statements> Server for Tested<'_, E> {
 }
 
 #[async_trait]
-impl<E: Protocol> Client for Session<E> {
+impl<E: Protocol> Client for AdvisorySession<E> {
     async fn execute(&self, sql: &str) -> Answer<()> {
         self.run(sql).await
     }

@@ -1,7 +1,7 @@
 //! The checks on a database server, in the order of an upgrade that is rolled back.
 
 use super::{
-    Directory, Extras, Names, Outcome, Recorder, check, left_behind,
+    CheckOutcome, Directory, Extras, Recorder, ScratchNames, check, left_behind,
     server::{Client, Reachable, Scratch, Server, remove_all},
     steps::{INSTALL, MIGRATE, Steps, WRITE},
     unexpected,
@@ -28,7 +28,7 @@ pub(super) async fn run(
     reachable: &dyn Reachable,
     adapter: &dyn DatabaseAdapter,
     extras: Extras,
-    names: &Names,
+    names: &ScratchNames,
     directory: Directory,
     recorder: &mut Recorder<'_>,
 ) {
@@ -37,7 +37,7 @@ pub(super) async fn run(
             .into_iter()
             .chain(OF_AN_UPGRADE)
             .chain(extras.checks());
-        rest.for_each(|name| recorder.skip(name, Outcome::NotTried, "there is no connection"));
+        rest.for_each(|name| recorder.skip(name, CheckOutcome::NotTried, "there is no connection"));
         return;
     };
     let server = &*server;
@@ -58,7 +58,7 @@ pub(super) async fn run(
     if !(may_drop && may_list) {
         let rest = [check::SCRATCH].into_iter().chain(OF_AN_UPGRADE).chain(extras.checks());
         rest.for_each(|name| {
-            recorder.skip(name, Outcome::NotTried, "nothing is created that may not be removed")
+            recorder.skip(name, CheckOutcome::NotTried, "nothing is created that may not be removed")
         });
         return;
     }

@@ -1,6 +1,6 @@
 //! A run's private directory. The lock on a file beside it ends with the process, which tells a killed run's from one in use.
 
-use super::{Names, left_behind};
+use super::{ScratchNames, left_behind};
 use crate::{DatabaseCode, shared::durable};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::{
@@ -24,7 +24,7 @@ pub struct Directory {
 
 impl Directory {
     /// Creates the run's directory in `parent`, and removes those that this user's killed runs have left there.
-    pub fn claim(parent: &Path, names: &Names) -> Result<Self, Failure> {
+    pub fn claim(parent: &Path, names: &ScratchNames) -> Result<Self, Failure> {
         sweep(parent);
         Self::create(parent.join(names.database())).map_err(|error| {
             let text = format!("cannot create a scratch directory in {}: {error}", parent.display());
@@ -80,7 +80,7 @@ fn remove(directory: &Path) -> io::Result<()> {
 fn sweep(parent: &Path) {
     for file in fs::read_dir(parent).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let name = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-        if Names::is_scratch(name)
+        if ScratchNames::is_scratch(name)
             && file.extension().is_some_and(|extension| extension == LOCK)
             && is_ours(&file)
             && let Ok(lock) = OpenOptions::new().write(true).open(&file)
@@ -98,14 +98,14 @@ mod tests {
     #[test]
     fn only_the_directory_of_a_killed_run_is_swept() {
         let parent = tempfile::tempdir().unwrap();
-        let running = Directory::claim(parent.path(), &Names::random()).unwrap();
-        let [killed, other] = [Names::random().database(), "uploads".to_owned()].map(|name| {
+        let running = Directory::claim(parent.path(), &ScratchNames::random()).unwrap();
+        let [killed, other] = [ScratchNames::random().database(), "uploads".to_owned()].map(|name| {
             let path = parent.path().join(name);
             fs::create_dir(&path).unwrap();
             fs::write(path.with_extension(LOCK), "").unwrap();
             path
         });
-        Directory::claim(parent.path(), &Names::random()).unwrap().remove().unwrap();
+        Directory::claim(parent.path(), &ScratchNames::random()).unwrap().remove().unwrap();
         assert!(running.path().exists() && other.exists() && !killed.exists());
         drop(running);
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 2);

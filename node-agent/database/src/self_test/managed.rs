@@ -1,6 +1,6 @@
 //! On a provider's server, `check` runs the self-test.
 
-use super::{Extras, Observer, Outcome, Run, check, server::Reachable};
+use super::{CheckOutcome, Extras, Observer, Run, check, server::Reachable};
 use crate::{
     Answer, DatabaseAdapter, DatabaseCode, Means,
     acts::LoginAdapter,
@@ -43,9 +43,10 @@ where
         })))
     };
     let section = blocking(run).await?;
-    let mut failed: Vec<_> = section.checks.iter().filter(|check| check.outcome == Outcome::Failed).collect();
+    let mut failed: Vec<_> =
+        section.checks.iter().filter(|check| check.outcome == CheckOutcome::Failed).collect();
     // What was done outweighs the list of privileges.
-    if section.outcome(check::RESTORE) == Some(Outcome::Passed) {
+    if section.outcome(check::RESTORE) == Some(CheckOutcome::Passed) {
         failed.retain(|failed| failed.name != check::PRIVILEGES);
     }
     match failed.first() {

@@ -1,7 +1,7 @@
 //! Takes what identifies a site out of a report: the names that are known, and whatever has the form of an address, a host's name, an
 //! account or a path, since servers and programs add their own.
 
-use super::Names;
+use super::ScratchNames;
 use lockkeeper_core::cluster::DatabaseSpec;
 use regex::{Captures, Regex};
 use std::{cmp::Reverse, net::Ipv6Addr, sync::LazyLock};
@@ -83,7 +83,7 @@ impl Mask {
                 found.expand(instead, &mut masked);
                 // Which of the run's own logins was refused is worth knowing.
                 let mut words = found[0].split(|c: char| !is_in_word(c));
-                match words.find(|word| Names::is_scratch(word)) {
+                match words.find(|word| ScratchNames::is_scratch(word)) {
                     Some(ours) => format!("{masked} ({ours})"),
                     None => masked,
                 }

@@ -1,6 +1,6 @@
 //! The self-test: an upgrade's database steps, run by the ordinary adapter on a scratch database of a site's own server.
 //!
-//! Every step is also observed from outside, by a client's session. All that a run creates has the run's name (see [`Names`]), and
+//! Every step is also observed from outside, by a client's session. All that a run creates has the run's name (see [`ScratchNames`]), and
 //! the adapter is confined to the logins of that name. A server takes one run at a time, so whatever a run finds under such a name
 //! belongs to one that was killed.
 
@@ -16,12 +16,12 @@ pub(crate) mod steps;
 
 pub use directory::Directory;
 pub use mask::Mask;
-pub use names::Names;
-pub use report::{Check, Observer, Outcome, Recorder, Section, left_behind, unexpected};
+pub use names::ScratchNames;
+pub use report::{Check, CheckOutcome, Observer, Recorder, Section, left_behind, unexpected};
 
 use crate::{DatabaseAdapter, Means, acts::LoginAdapter};
 use lockkeeper_core::{
-    cluster::{Access, DatabaseSpec, Engine, WayBack},
+    cluster::{Access, BackupMethod, DatabaseSpec, Engine},
     ids::DatabaseName,
 };
 use secrecy::ExposeSecret as _;
@@ -87,7 +87,7 @@ impl Extras {
 pub(crate) struct Run<'o> {
     pub scratch: DatabaseSpec,
     pub means: Means,
-    pub names: Names,
+    pub names: ScratchNames,
     pub directory: Directory,
     pub recorder: Recorder<'o>,
 }
@@ -107,7 +107,7 @@ impl<'o> Run<'o> {
             mask.hide(password.expose_secret(), "<password>");
         }
         let mut recorder = Recorder::new(name.as_str(), spec.engine.capabilities().key, mask, observer);
-        let names = Names::random();
+        let names = ScratchNames::random();
         let directory = match Directory::claim(&means.data, &names) {
             Ok(directory) => directory,
             Err(failure) => {
@@ -136,7 +136,7 @@ impl<'o> Run<'o> {
 }
 
 /// The site's connection and backup method, with the scratch database in place of all that names the site's own objects.
-fn scratch_spec(site: &DatabaseSpec, names: &Names, directory: &Path) -> DatabaseSpec {
+fn scratch_spec(site: &DatabaseSpec, names: &ScratchNames, directory: &Path) -> DatabaseSpec {
     DatabaseSpec {
         name: names.database(),
         owner: String::new(),
@@ -146,9 +146,9 @@ fn scratch_spec(site: &DatabaseSpec, names: &Names, directory: &Path) -> Databas
             ..Access::default()
         },
         backups: directory.join("backups").display().to_string(),
-        way_back: match &site.way_back {
+        backup_method: match &site.backup_method {
             // The site's backup tool would work on the whole server.
-            WayBack::Program(_) => WayBack::Dump,
+            BackupMethod::Program(_) => BackupMethod::Dump,
             own => own.clone(),
         },
         trial_server: None,

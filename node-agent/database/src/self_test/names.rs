@@ -17,12 +17,12 @@ static OURS: LazyLock<Regex> = LazyLock::new(|| {
 
 /// The names of one run. All contain `selftest` and its eight random digits.
 #[derive(Debug, Clone)]
-pub struct Names {
+pub struct ScratchNames {
     /// 16 characters, the most that MySQL allows.
     key: DatabaseName,
 }
 
-impl Names {
+impl ScratchNames {
     /// For a new run.
     pub fn random() -> Self {
         let key = DatabaseName::new(format!("selftest{:08x}", rand::random::<u32>()));
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn only_the_names_of_runs_are_recognised() {
-        let names = Names::random();
+        let names = ScratchNames::random();
         let key = names.key();
         for ours in [
             names.database(),
@@ -90,7 +90,7 @@ mod tests {
             format!("lk_restore_{key}_1_30_0a1b2c3d4e"),
             format!("lk_{key}__failed_1_30"),
         ] {
-            assert!(ours.len() <= 63 && Names::is_scratch(&ours), "{ours}");
+            assert!(ours.len() <= 63 && ScratchNames::is_scratch(&ours), "{ours}");
         }
         assert!(names.neighbour().len() <= 32, "MySQL's limit for a login");
         for other in [
@@ -101,7 +101,7 @@ mod tests {
             "my_lk_selftest0123abcd",
             "lk_selftest0123abcd_a;b",
         ] {
-            assert!(!Names::is_scratch(other), "{other}");
+            assert!(!ScratchNames::is_scratch(other), "{other}");
         }
     }
 }

@@ -37,7 +37,7 @@ pub trait Observer: Send + Sync {
 /// How a check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum CheckOutcome {
     /// It was done, and seen to work.
     Passed,
     /// It was tried, and did not work.
@@ -54,7 +54,7 @@ pub struct Check {
     /// One of [`super::check`], or of the checks for Windows.
     pub name: &'static str,
     /// How it ended.
-    pub outcome: Outcome,
+    pub outcome: CheckOutcome,
     /// Of a failure; otherwise empty.
     pub code: String,
     /// What was seen, or why nothing was.
@@ -80,7 +80,7 @@ pub struct Section {
 
 impl Section {
     /// How the check of this name ended, if there is one.
-    pub fn outcome(&self, name: &str) -> Option<Outcome> {
+    pub fn outcome(&self, name: &str) -> Option<CheckOutcome> {
         self.checks.iter().find(|check| check.name == name).map(|check| check.outcome)
     }
 }
@@ -125,9 +125,9 @@ impl<'o> Recorder<'o> {
         act: impl Future<Output = Result<String, Failure>>,
     ) -> bool {
         if self.observer.is_interrupted() {
-            self.skip(name, Outcome::NotTried, "the self-test was interrupted");
+            self.skip(name, CheckOutcome::NotTried, "the self-test was interrupted");
         } else if let Some(needed) = needs.iter().find(|needed| !self.has_passed(needed)) {
-            self.skip(name, Outcome::NotTried, &format!("it needs {needed}, which did not pass"));
+            self.skip(name, CheckOutcome::NotTried, &format!("it needs {needed}, which did not pass"));
         } else {
             self.always(name, act).await;
         }
@@ -140,9 +140,9 @@ impl<'o> Recorder<'o> {
         let began = Instant::now();
         let too_long = |_| Err(unexpected(format!("it did not end within {} s", CHECK_LIMIT.as_secs())));
         let (outcome, code, text) = match timeout(CHECK_LIMIT, Box::pin(act)).await.unwrap_or_else(too_long) {
-            Ok(text) => (Outcome::Passed, String::new(), text),
+            Ok(text) => (CheckOutcome::Passed, String::new(), text),
             Err(failure) => (
-                Outcome::Failed,
+                CheckOutcome::Failed,
                 failure.code.clone(),
                 self.mask.apply(&lockkeeper_core::output::plain(&failure.message())),
             ),
@@ -152,7 +152,7 @@ impl<'o> Recorder<'o> {
     }
 
     /// Notes a check that does not run.
-    pub fn skip(&mut self, name: &'static str, outcome: Outcome, why: &str) {
+    pub fn skip(&mut self, name: &'static str, outcome: CheckOutcome, why: &str) {
         let text = why.to_owned();
         self.section.checks.push(Check { name, outcome, code: String::new(), text, took_ms: 0 });
     }
@@ -183,7 +183,7 @@ impl<'o> Recorder<'o> {
 
     /// Whether the check of this name has passed.
     pub fn has_passed(&self, name: &str) -> bool {
-        self.section.outcome(name) == Some(Outcome::Passed)
+        self.section.outcome(name) == Some(CheckOutcome::Passed)
     }
 
     /// What was recorded.

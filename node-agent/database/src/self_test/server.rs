@@ -1,6 +1,6 @@
 //! What a self-test needs of an engine beside its adapter: to create scratch objects, to log in as a client, and to remove it all.
 
-use super::{Extras, Names, Recorder, left_behind};
+use super::{Extras, Recorder, ScratchNames, left_behind};
 use crate::{
     Answer, DatabaseCode,
     lockout::sessions::{SAMPLE_GAP, Sessions},
@@ -18,7 +18,7 @@ pub(crate) trait Reachable: Sync {
     async fn server<'a>(&'a self) -> Answer<Box<dyn Server + 'a>>;
 
     /// The checks that only this engine has. They follow the upgrade.
-    async fn try_extras(&self, _extras: Extras, _names: &Names, _recorder: &mut Recorder<'_>) {}
+    async fn try_extras(&self, _extras: Extras, _names: &ScratchNames, _recorder: &mut Recorder<'_>) {}
 }
 
 /// That instance. Each call has a session of its own, so the clean-up does not depend on how an earlier one ended.
@@ -33,7 +33,7 @@ pub(crate) trait Server: Send + Sync {
     /// The privileges that the manual asks for and the administrator lacks.
     async fn missing_privileges(&self) -> Answer<Vec<String>>;
 
-    /// Creates both databases and their logins, and [`Names::fencing_marker`] if the server has no fencing table.
+    /// Creates both databases and their logins, and [`ScratchNames::fencing_marker`] if the server has no fencing table.
     async fn create(&self, scratch: &Scratch<'_>) -> Answer<()>;
 
     /// A client's session; none if the server has no such database for this login.
@@ -88,13 +88,13 @@ pub(crate) async fn end_sessions_of(
 
 /// A run's names and logins. Their passwords are never stored.
 pub(crate) struct Scratch<'n> {
-    pub names: &'n Names,
+    pub names: &'n ScratchNames,
     pub application: Login,
     pub neighbour: Login,
 }
 
 impl<'n> Scratch<'n> {
-    pub(super) fn new(names: &'n Names) -> Self {
+    pub(super) fn new(names: &'n ScratchNames) -> Self {
         Self { names, application: new_login(names.application()), neighbour: new_login(names.neighbour()) }
     }
 }
@@ -131,7 +131,7 @@ impl fmt::Display for Leftover {
                 write!(
                     f,
                     "the job named after {}",
-                    name.split('-').find(|part| Names::is_scratch(part)).unwrap_or_default()
+                    name.split('-').find(|part| ScratchNames::is_scratch(part)).unwrap_or_default()
                 )
             }
             Self::Database(name) => write!(f, "database {name}"),
@@ -149,8 +149,8 @@ impl FencingUse {
     /// Of the names in that list.
     pub(crate) fn of(databases: &[String]) -> Self {
         Self {
-            scratch: databases.iter().any(|name| Names::is_scratch(name)),
-            others: databases.iter().any(|name| !Names::is_scratch(name)),
+            scratch: databases.iter().any(|name| ScratchNames::is_scratch(name)),
+            others: databases.iter().any(|name| !ScratchNames::is_scratch(name)),
         }
     }
 }
@@ -161,13 +161,13 @@ pub(crate) fn leftovers(
     logins: Vec<String>,
     fencing: Option<FencingUse>,
 ) -> Vec<Leftover> {
-    let caused = logins.iter().any(|login| Names::is_fencing_marker(login));
+    let caused = logins.iter().any(|login| ScratchNames::is_fencing_marker(login));
     let fencing = match fencing {
         Some(FencingUse { others: false, .. }) if caused => Some(Leftover::FencingDatabase),
         Some(FencingUse { scratch: true, .. }) => Some(Leftover::FencingRows),
         Some(_) | None => None,
     };
-    let ours = |names: Vec<String>| names.into_iter().filter(|name| Names::is_scratch(name));
+    let ours = |names: Vec<String>| names.into_iter().filter(|name| ScratchNames::is_scratch(name));
     ours(databases).map(Leftover::Database).chain(ours(logins).map(Leftover::Login)).chain(fencing).collect()
 }
 
@@ -177,7 +177,7 @@ pub(super) async fn remove_all(server: &dyn Server, mut found: Vec<Leftover>) ->
     let mut problems = Vec::new();
     for leftover in found.iter().rev() {
         // The next run needs it to know whose the fencing table is.
-        let is_marker = matches!(leftover, Leftover::Login(login) if Names::is_fencing_marker(login));
+        let is_marker = matches!(leftover, Leftover::Login(login) if ScratchNames::is_fencing_marker(login));
         if is_marker && !problems.is_empty() {
             continue;
         }

@@ -1,7 +1,7 @@
 //! An upgrade's database steps without a cluster: each goes through the adapter's three calls, as under an agent, and hands its
 //! outputs on to the later ones.
 
-use super::{Names, unexpected};
+use super::{ScratchNames, unexpected};
 use crate::{DatabaseAdapter, DatabaseCode};
 use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -59,7 +59,7 @@ fn member(name: &str) -> MemberName {
 }
 
 impl<'a> Steps<'a> {
-    pub(crate) fn new(adapter: &'a dyn DatabaseAdapter, names: &Names) -> Self {
+    pub(crate) fn new(adapter: &'a dyn DatabaseAdapter, names: &ScratchNames) -> Self {
         Self {
             adapter,
             database: names.key(),
@@ -90,7 +90,7 @@ impl<'a> Steps<'a> {
     }
 
     pub(crate) async fn lock_out(&mut self) -> Result<(), Failure> {
-        self.run(Action::ShutDoor).await
+        self.run(Action::LockOut).await
     }
 
     pub(crate) async fn back_up(&mut self) -> Result<String, Failure> {
@@ -106,9 +106,9 @@ impl<'a> Steps<'a> {
     /// Opens a migration attempt. Answers what the migration tool would be given.
     pub(crate) async fn open_attempt(&mut self) -> Result<BTreeMap<String, SecretString>, Failure> {
         self.attempt = Some(self.next_token());
-        self.run(Action::MintCredential).await?;
-        self.run(Action::AdmitHolder).await?;
-        self.adapter.holder_values(&self.work(Action::MintCredential)).await
+        self.run(Action::CreateLogin).await?;
+        self.run(Action::AdmitMigration).await?;
+        self.adapter.migration_values(&self.work(Action::CreateLogin)).await
     }
 
     /// Closes it, however far it came.
@@ -125,7 +125,7 @@ impl<'a> Steps<'a> {
     }
 
     pub(crate) async fn unlock(&mut self) -> Result<(), Failure> {
-        self.run(Action::OpenDoor).await
+        self.run(Action::Unlock).await
     }
 
     /// Reads the database as a `schema.query` does.
@@ -147,17 +147,17 @@ impl<'a> Steps<'a> {
         let attempt = self.attempt.map(|token| (self.database.clone(), (member(MIGRATES), token)));
         Work {
             cluster: self.group.clone(),
-            me: member(if matches!(action, Action::MintCredential(_)) { MIGRATES } else { EXECUTES }),
+            me: member(if matches!(action, Action::CreateLogin(_)) { MIGRATES } else { EXECUTES }),
             rollout: RolloutId(1),
             step: StepId(1),
             attempt: Attempt(1),
             token,
             targets: Arc::new(Targets { balancers: [].into(), databases: [].into(), members: [].into() }),
             inputs: self.inputs.clone(),
-            captured: self.captured.clone().filter(|_| matches!(action, Action::OpenDoor(_))),
+            captured: self.captured.clone().filter(|_| matches!(action, Action::Unlock(_))),
             action,
             grants: attempt.into_iter().collect(),
-            owes: None,
+            makes_change: None,
             permitted: self.permitted.clone(),
             held: Vec::new(),
             expected: None,
@@ -179,7 +179,7 @@ impl<'a> Steps<'a> {
                 refused => return Err(failure(refused)),
             }
         };
-        if matches!(work.action, Action::ShutDoor(_)) {
+        if matches!(work.action, Action::LockOut(_)) {
             self.captured = Some(captured);
         }
         self.adapter.perform(&work).await?;

@@ -27,7 +27,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     match tokio::task::spawn_blocking(job).await {
         Ok(answer) => answer,
         Err(error) => {
-            Err(DatabaseCode::DoorFiles.refuse(format!("a file operation was interrupted: {error}")))
+            Err(DatabaseCode::LockoutFiles.refuse(format!("a file operation was interrupted: {error}")))
         }
     }
 }

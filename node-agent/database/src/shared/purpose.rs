@@ -19,7 +19,7 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Accounts and ledger are changed.
-    Ledger,
+    FencingTable,
     /// The catalog is read.
     Inspect,
     /// One of the operator's queries is asked.
@@ -34,7 +34,7 @@ impl Purpose {
     /// How long one of its statements may take.
     pub const fn limit(self) -> Duration {
         match self {
-            Purpose::Ledger | Purpose::Inspect => STATEMENT_LIMIT,
+            Purpose::FencingTable | Purpose::Inspect => STATEMENT_LIMIT,
             Purpose::Value => VALUE_LIMIT,
             Purpose::ReadAll | Purpose::Restore => LONG_LIMIT,
         }

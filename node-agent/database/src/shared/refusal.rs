@@ -23,13 +23,13 @@ pub enum DatabaseCode {
     /// This grant was closed; a closed grant never opens again.
     GrantClosed,
     /// The door is not shut by this group.
-    DoorNotShut,
+    NotLockedOut,
     /// A superuser who is not ours could enter.
     Superuser,
     /// The captured value is larger than the log may hold.
     CapturedTooLarge,
     /// A session appeared after the door was shut.
-    StrangerAfterShut,
+    ClientAfterLockout,
     /// The verifier is missing or not a SCRAM-SHA-256 verifier.
     Verifier,
     /// The minted login's name is taken or too long.
@@ -67,15 +67,15 @@ pub enum DatabaseCode {
     /// Another primary, or another timeline, since the grant was opened.
     PrimaryChanged,
     /// The link or the files of a `path-per-epoch` door are not as the ledger says.
-    DoorFiles,
+    LockoutFiles,
     /// The ledger cannot be read or written.
-    Ledger,
+    FencingTable,
     /// The grant's secret is not on this host.
     NoCredential,
     /// The executor is the holder.
-    ExecutorIsHolder,
+    ExecutorIsMigrating,
     /// A login can enter although the door is shut.
-    DoorLeaks,
+    LockoutLeaks,
     /// A file of a backup set is shorter than it was.
     BackupTruncated,
     /// A file of a backup set has other bytes.
@@ -110,10 +110,10 @@ impl DatabaseCode {
         DatabaseCode::ForeignGroup,
         DatabaseCode::GrantStillOpen,
         DatabaseCode::GrantClosed,
-        DatabaseCode::DoorNotShut,
+        DatabaseCode::NotLockedOut,
         DatabaseCode::Superuser,
         DatabaseCode::CapturedTooLarge,
-        DatabaseCode::StrangerAfterShut,
+        DatabaseCode::ClientAfterLockout,
         DatabaseCode::Verifier,
         DatabaseCode::LoginName,
         DatabaseCode::MightyOwner,
@@ -132,11 +132,11 @@ impl DatabaseCode {
         DatabaseCode::NotReturned,
         DatabaseCode::Unsupported,
         DatabaseCode::PrimaryChanged,
-        DatabaseCode::DoorFiles,
-        DatabaseCode::Ledger,
+        DatabaseCode::LockoutFiles,
+        DatabaseCode::FencingTable,
         DatabaseCode::NoCredential,
-        DatabaseCode::ExecutorIsHolder,
-        DatabaseCode::DoorLeaks,
+        DatabaseCode::ExecutorIsMigrating,
+        DatabaseCode::LockoutLeaks,
         DatabaseCode::BackupTruncated,
         DatabaseCode::BackupAltered,
         DatabaseCode::BackupMixed,
@@ -160,10 +160,10 @@ impl DatabaseCode {
             DatabaseCode::ForeignGroup => "LK5205",
             DatabaseCode::GrantStillOpen => "LK5206",
             DatabaseCode::GrantClosed => "LK5207",
-            DatabaseCode::DoorNotShut => "LK5208",
+            DatabaseCode::NotLockedOut => "LK5208",
             DatabaseCode::Superuser => "LK5209",
             DatabaseCode::CapturedTooLarge => "LK5210",
-            DatabaseCode::StrangerAfterShut => "LK5211",
+            DatabaseCode::ClientAfterLockout => "LK5211",
             DatabaseCode::Verifier => "LK5212",
             DatabaseCode::LoginName => "LK5213",
             DatabaseCode::MightyOwner => "LK5214",
@@ -182,11 +182,11 @@ impl DatabaseCode {
             DatabaseCode::NotReturned => "LK5227",
             DatabaseCode::Unsupported => "LK5228",
             DatabaseCode::PrimaryChanged => "LK5229",
-            DatabaseCode::DoorFiles => "LK5230",
-            DatabaseCode::Ledger => "LK5231",
+            DatabaseCode::LockoutFiles => "LK5230",
+            DatabaseCode::FencingTable => "LK5231",
             DatabaseCode::NoCredential => "LK5232",
-            DatabaseCode::ExecutorIsHolder => "LK5233",
-            DatabaseCode::DoorLeaks => "LK5234",
+            DatabaseCode::ExecutorIsMigrating => "LK5233",
+            DatabaseCode::LockoutLeaks => "LK5234",
             DatabaseCode::BackupTruncated => "LK5235",
             DatabaseCode::BackupAltered => "LK5236",
             DatabaseCode::BackupMixed => "LK5237",
@@ -211,10 +211,10 @@ impl DatabaseCode {
             DatabaseCode::ForeignGroup => "foreign-group",
             DatabaseCode::GrantStillOpen => "grant-still-open",
             DatabaseCode::GrantClosed => "grant-closed",
-            DatabaseCode::DoorNotShut => "door-not-shut",
+            DatabaseCode::NotLockedOut => "door-not-shut",
             DatabaseCode::Superuser => "superuser-can-enter",
             DatabaseCode::CapturedTooLarge => "captured-too-large",
-            DatabaseCode::StrangerAfterShut => "stranger-after-shut",
+            DatabaseCode::ClientAfterLockout => "stranger-after-shut",
             DatabaseCode::Verifier => "verifier",
             DatabaseCode::LoginName => "login-name",
             DatabaseCode::MightyOwner => "mighty-owner",
@@ -233,11 +233,11 @@ impl DatabaseCode {
             DatabaseCode::NotReturned => "not-returned",
             DatabaseCode::Unsupported => "unsupported",
             DatabaseCode::PrimaryChanged => "primary-changed",
-            DatabaseCode::DoorFiles => "door-files",
-            DatabaseCode::Ledger => "ledger",
+            DatabaseCode::LockoutFiles => "door-files",
+            DatabaseCode::FencingTable => "ledger",
             DatabaseCode::NoCredential => "no-credential",
-            DatabaseCode::ExecutorIsHolder => "executor-is-holder",
-            DatabaseCode::DoorLeaks => "door-leaks",
+            DatabaseCode::ExecutorIsMigrating => "executor-is-holder",
+            DatabaseCode::LockoutLeaks => "door-leaks",
             DatabaseCode::BackupTruncated => "backup-truncated",
             DatabaseCode::BackupAltered => "backup-altered",
             DatabaseCode::BackupMixed => "backup-mixed",
@@ -290,9 +290,9 @@ impl DatabaseCode {
             DatabaseCode::StaleToken
             | DatabaseCode::GrantStillOpen
             | DatabaseCode::GrantClosed
-            | DatabaseCode::DoorNotShut
+            | DatabaseCode::NotLockedOut
             | DatabaseCode::CapturedTooLarge
-            | DatabaseCode::StrangerAfterShut
+            | DatabaseCode::ClientAfterLockout
             | DatabaseCode::Verifier
             | DatabaseCode::LoginName
             | DatabaseCode::Admin
@@ -307,11 +307,11 @@ impl DatabaseCode {
             | DatabaseCode::NotReturned
             | DatabaseCode::Unsupported
             | DatabaseCode::PrimaryChanged
-            | DatabaseCode::DoorFiles
-            | DatabaseCode::Ledger
+            | DatabaseCode::LockoutFiles
+            | DatabaseCode::FencingTable
             | DatabaseCode::NoCredential
-            | DatabaseCode::ExecutorIsHolder
-            | DatabaseCode::DoorLeaks
+            | DatabaseCode::ExecutorIsMigrating
+            | DatabaseCode::LockoutLeaks
             | DatabaseCode::BackupTruncated
             | DatabaseCode::BackupAltered
             | DatabaseCode::BackupMixed
@@ -330,8 +330,8 @@ impl DatabaseCode {
     pub const fn is_breach(self) -> bool {
         matches!(
             self,
-            DatabaseCode::StrangerAfterShut
-                | DatabaseCode::DoorLeaks
+            DatabaseCode::ClientAfterLockout
+                | DatabaseCode::LockoutLeaks
                 | DatabaseCode::SessionsRemain
                 | DatabaseCode::PrimaryChanged
         )

@@ -75,7 +75,7 @@ pub trait TrialCopy: std::any::Any + Send + Sync {
         None
     }
 
-    /// What is filled into the upgrade tool's templates, as [`crate::DatabaseAdapter::holder_values`] tells it.
+    /// What is filled into the upgrade tool's templates, as [`crate::DatabaseAdapter::migration_values`] tells it.
     fn values(&self) -> BTreeMap<String, SecretString>;
 
     /// Where the database's servers listen, as host and port.

@@ -39,7 +39,7 @@ pub struct Route {
     /// Who may come.
     pub login: String,
     /// Why a session was not let through, if one was not: then a tool that fails tells nothing.
-    pub refused: Refused,
+    pub refused: RelayRefusals,
     /// Whether other logins come too. The live server checks their passwords, and they get a session of the trial's login.
     pub admits_application: Arc<AtomicBool>,
     /// For clients that ask for TLS.
@@ -87,12 +87,12 @@ impl Route {
 
 /// See [`Route::refused`].
 #[derive(Debug, Clone, Default)]
-pub struct Refused {
+pub struct RelayRefusals {
     why: Arc<Mutex<Option<String>>>,
     last_error: Arc<Mutex<Option<String>>>,
 }
 
-impl Refused {
+impl RelayRefusals {
     /// Keeps the server's error if its SQLSTATE is about data, constraints, dependencies, a statement itself, a stored function or a
     /// full disk.
     pub fn note_error(&self, state: &str, text: &str) {

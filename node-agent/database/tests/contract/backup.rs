@@ -22,7 +22,7 @@ pub async fn prove(bed: &Bed, rollout: &Rollout) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_executor_that_was_overtaken_finishes_no_backup() {
     let (bed, mut rollout) = (Bed::new(), Rollout::new("c-1"));
-    for (what, index) in [(Do::Shut, 11), (Do::Open, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Open, 13)] {
         rollout.step(&bed.adapter("n2"), "n2", what, token(index)).await;
     }
     let (executor, late) = (bed.adapter("n1"), rollout.work("n1", Do::Backup, token(12)));
@@ -35,7 +35,7 @@ async fn a_write_after_the_backup_voids_it() {
     bed.server.sql("appdb", "update record set body = 'changed' where id = 7");
     assert_eq!(prove(&bed, &rollout).await, "LK5223");
     let executor = bed.adapter("n1");
-    let work = rollout.work("n1", Do::Shut, token(14));
+    let work = rollout.work("n1", Do::LockOut, token(14));
     executor.perform(&work).await.unwrap();
     let after = format!("{:?}", executor.postcheck(&work).await);
     assert!(after.contains("LK5223"), "{after}");

@@ -7,17 +7,17 @@ use lockkeeper_database::DatabaseAdapter;
 #[tokio::test(flavor = "multi_thread")]
 async fn an_act_that_was_cut_anywhere_is_finished_by_its_repetition() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let before = bed.logins();
     let mut cut = 0;
     let mut at = 100;
     for polls in CUTS {
         let grant = token(at + 5);
         let mut rollout = Rollout::new("c-1").granted("n2", grant);
-        rollout.step(&holder, "n2", Do::Mint, grant).await;
-        for (what, index) in [(Do::Shut, at), (Do::Admit, at + 5), (Do::Close, at + 5), (Do::Open, at + 9)] {
+        rollout.step(&migrator, "n2", Do::CreateLogin, grant).await;
+        for (what, index) in [(Do::LockOut, at), (Do::Admit, at + 5), (Do::Close, at + 5), (Do::Open, at + 9)] {
             let work = rollout.work("n1", what, token(index));
-            if what == Do::Shut {
+            if what == Do::LockOut {
                 let Precheck::Ready { captured } = executor.precheck(&work).await else {
                     panic!("the door is not ready to be shut")
                 };
@@ -45,13 +45,13 @@ async fn an_act_that_was_cut_anywhere_is_finished_by_its_repetition() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shut_that_arrives_after_an_open_that_had_nothing_to_do_is_refused() {
+async fn a_lockout_that_arrives_after_an_unlock_that_had_nothing_to_do_is_refused() {
     let bed = Bed::new();
     let (executor, other) = (bed.adapter("n1"), bed.adapter("n2"));
     let before = bed.logins();
     let mut rollout = Rollout::new("c-1");
     // Its agent looked, and froze in front of the act.
-    let late = rollout.work("n1", Do::Shut, token(14));
+    let late = rollout.work("n1", Do::LockOut, token(14));
     let Precheck::Ready { captured } = executor.precheck(&late).await else { panic!("not ready") };
     rollout.captured = Some(captured);
     // Meanwhile the rollout is aborted; the door is found open.

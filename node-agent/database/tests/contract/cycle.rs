@@ -2,19 +2,19 @@
 
 use crate::engine::*;
 use lockkeeper_agent::host::{Postcheck, Precheck, Work};
-use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::{judge::{Judgement}}};
+use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::{schema_state::{SchemaState}}};
 
 /// The upgrade the vendor's tool would do, with nothing but the values the holder is given.
-pub async fn upgrade(holder: &dyn DatabaseAdapter, work: &Work) {
+pub async fn upgrade(migrator: &dyn DatabaseAdapter, work: &Work) {
     let migration = "create table added (id int); update metadata set value = '26' where name = 'schema_version'";
-    let output = client(&credential(holder, work).await, migration).output().unwrap();
+    let output = client(&credential(migrator, work).await, migration).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
+async fn a_whole_rollout_lets_one_migrating_node_in_and_gives_everything_back() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let (before, privileges) = (bed.logins(), bed.privileges());
     assert_eq!(before, LOGINS);
     let facts = executor.facts(SCHEMA).await.unwrap();
@@ -30,14 +30,14 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
     rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let proof = rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     assert!(ROWS.iter().any(|rows| proof.evidence.contains(rows)), "{}", proof.evidence);
-    let shut = rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    assert!(shut.evidence.contains("nothing was written since the backup"), "{}", shut.evidence);
+    let lockout = rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    assert!(lockout.evidence.contains("nothing was written since the backup"), "{}", lockout.evidence);
     assert_eq!(rollout.captured.as_deref(), Some(TAKEN));
     assert!(!bed.can_enter("app") && !bed.can_enter("reporting"));
-    bed.assert_locked_out(&shut.evidence);
+    bed.assert_locked_out(&lockout.evidence);
 
-    let minted = rollout.step(&holder, "n2", Do::Mint, token(20)).await;
-    assert_eq!(minted.outputs["grant.main.login"], "lk_main_1_20");
+    let created_login = rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
+    assert_eq!(created_login.outputs["grant.main.login"], "lk_main_1_20");
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let busy = executor.before_start("").await.unwrap();
     assert_eq!((busy.busy.len(), busy.schema), (2, None), "{:?}", busy.busy);
@@ -46,10 +46,10 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
         "{:?}",
         busy.busy
     );
-    upgrade(&holder, &rollout.work("n2", Do::Mint, token(20))).await;
+    upgrade(&migrator, &rollout.work("n2", Do::CreateLogin, token(20))).await;
     assert_eq!(bed.server.sql("appdb", ADDED_TABLE.0), ADDED_TABLE.1);
-    let (judgement, value) = executor.judge(&probe(), true).await.unwrap();
-    assert_eq!((judgement, value.as_str()), (Judgement::Finished, "26"));
+    let (schema_state, value) = executor.schema_state(&probe(), true).await.unwrap();
+    assert_eq!((schema_state, value.as_str()), (SchemaState::Finished, "26"));
 
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
     let closed = rollout.step(&executor, "n1", Do::Close, token(20)).await;
@@ -68,25 +68,25 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_act_twice_is_the_same_as_once() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let before = (bed.logins(), bed.privileges());
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     let order = [
         (Do::Backup, 12),
         (Do::Prove, 13),
-        (Do::Shut, 14),
-        (Do::Mint, 20),
+        (Do::LockOut, 14),
+        (Do::CreateLogin, 20),
         (Do::Admit, 20),
         (Do::Close, 20),
         (Do::Open, 30),
     ];
     for (what, index) in order {
-        let (me, adapter) = if what == Do::Mint { ("n2", &holder) } else { ("n1", &executor) };
+        let (me, adapter) = if what == Do::CreateLogin { ("n2", &migrator) } else { ("n1", &executor) };
         let work = rollout.work(me, what, token(index));
         let Precheck::Ready { captured } = adapter.precheck(&work).await else {
             panic!("{what:?} is not ready")
         };
-        if what == Do::Shut {
+        if what == Do::LockOut {
             rollout.captured = Some(captured);
         }
         adapter.perform(&work).await.unwrap();
@@ -98,7 +98,7 @@ async fn every_act_twice_is_the_same_as_once() {
         assert_eq!(done.outputs, told.outputs, "{what:?}");
         rollout.inputs.extend(done.outputs);
         if what == Do::Admit {
-            upgrade(&holder, &work).await;
+            upgrade(&migrator, &work).await;
         }
         if what == Do::Open {
             assert_eq!(done.read_back, rollout.captured);

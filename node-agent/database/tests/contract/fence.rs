@@ -7,8 +7,8 @@ use lockkeeper_database::DatabaseAdapter;
 /// The database is locked out, and `n2` may migrate under this token.
 pub async fn open_grant(bed: &Bed, index: u64) -> Rollout {
     let mut rollout = Rollout::new("c-1").granted("n2", token(index));
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(index - 6)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::LockOut, token(index - 6)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(index)).await;
     rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(index)).await;
     rollout
 }
@@ -20,11 +20,11 @@ async fn stale_tokens_are_refused_at_every_act() {
     let mut rollout = open_grant(&bed, 20).await;
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
+    next.step(&bed.adapter("n3"), "n3", Do::CreateLogin, token(40)).await;
     next.step(&executor, "n1", Do::Admit, token(40)).await;
     let before = bed.logins();
     for (what, at, code) in [
-        (Do::Shut, 14, "LK5201"),
+        (Do::LockOut, 14, "LK5201"),
         (Do::Admit, 20, "LK5207"),
         (Do::Close, 20, "LK5201"),
         (Do::Open, 30, "LK5201"),
@@ -46,8 +46,8 @@ async fn a_grant_closed_before_it_opened_never_opens() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     // Somebody else's account of that name is left alone.
     bed.create_login("lk_main_1_20");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
@@ -59,17 +59,17 @@ async fn a_grant_closed_before_it_opened_never_opens() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_of_the_holder_keeps_the_grant_closing() {
+async fn a_prepared_transaction_of_the_migration_keeps_the_grant_closing() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = open_grant(&bed, 20).await;
-    let credential = credential(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
+    let credential = credential(&bed.adapter("n2"), &rollout.work("n2", Do::CreateLogin, token(20))).await;
     assert!(client(&credential, PREPARE).output().unwrap().status.success());
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Close, token(20))).await.code, "LK5203");
     // Its account is locked all the same, and no further grant opens.
     assert!(!bed.logins().contains("lk_"));
     let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
+    next.step(&bed.adapter("n3"), "n3", Do::CreateLogin, token(40)).await;
     assert_eq!(act_refused(&executor, &next.work("n1", Do::Admit, token(40))).await.code, "LK5203");
     bed.server.sql("appdb", ROLL_BACK_PREPARED);
     assert_eq!(refused(&executor, &next.work("n1", Do::Admit, token(40))).await, "LK5206");
@@ -86,9 +86,9 @@ async fn what_cannot_be_a_grant_is_refused() {
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
     rollout.inputs.insert("grant.main.verifier".into(), "hunter2".into());
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5208");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert_eq!(refused(&executor, &rollout.work("n2", Do::Admit, token(20))).await, "LK5233");
     // A role of that name that is not ours.
     bed.create_login("lk_main_1_20");
@@ -100,7 +100,7 @@ async fn what_cannot_be_a_grant_is_refused() {
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5234");
     // On a host without the secret there are no values for the tool.
     let failure =
-        bed.adapter("n4").holder_values(&rollout.work("n4", Do::Mint, token(20))).await.unwrap_err();
+        bed.adapter("n4").migration_values(&rollout.work("n4", Do::CreateLogin, token(20))).await.unwrap_err();
     assert_eq!(failure.code, "LK5232");
     // The log's grant has another token than the step.
     let other = rollout.clone().granted("n2", token(21));

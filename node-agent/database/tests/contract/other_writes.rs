@@ -22,7 +22,7 @@ impl Watched {
             rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
         }
         let mut site = Self { bed, rollout };
-        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+        for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
             site.step(what, index).await;
         }
         site
@@ -37,9 +37,9 @@ impl Watched {
 
     pub async fn migrate(&mut self, index: u64, sql: &str) {
         self.rollout = self.rollout.clone().granted("n2", token(index));
-        self.rollout.step(&self.bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
+        self.rollout.step(&self.bed.adapter("n2"), "n2", Do::CreateLogin, token(index)).await;
         self.step(Do::Admit, index).await;
-        let login = credential(&self.bed.adapter("n2"), &self.rollout.work("n2", Do::Mint, token(index))).await;
+        let login = credential(&self.bed.adapter("n2"), &self.rollout.work("n2", Do::CreateLogin, token(index))).await;
         let ran = client(&login, sql).output().unwrap();
         assert!(ran.status.success(), "{ran:?}");
     }
@@ -82,7 +82,7 @@ async fn a_write_directly_after_the_unlock_counts() {
     assert_ne!(executor.written_rows(&done.outputs).await.unwrap().rows, Some(0));
     // Another attempt, as after the loss of that agent.
     site.step(Do::Open, 22).await;
-    assert_ne!(site.step(Do::Shut, 30).await.outputs["loss.main"], "0");
+    assert_ne!(site.step(Do::LockOut, 30).await.outputs["loss.main"], "0");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,7 +106,7 @@ async fn without_a_write_every_step_knows_that_and_the_server_ends_as_it_was() {
     let mut site = Watched::backed_up(bed, &[WATCH, WATCH_UNTIL_UNLOCK]).await;
     site.migrate(20, HANDED_OVER).await;
     assert_eq!(site.bed.server.sql("appdb", "select 1"), "1");
-    for (what, index) in [(Do::Close, 20), (Do::Open, 21), (Do::Shut, 30), (Do::Restore, 31), (Do::Open, 32)] {
+    for (what, index) in [(Do::Close, 20), (Do::Open, 21), (Do::LockOut, 30), (Do::Restore, 31), (Do::Open, 32)] {
         assert_eq!(site.others(what, index).await, OtherWrites::None, "{what:?} {index}");
     }
     assert_eq!(site.rollout.inputs["loss.main"], "0");
@@ -138,7 +138,7 @@ async fn a_write_during_a_halt_shows_in_the_preview_and_stops_the_restore() {
     let executor = site.bed.adapter("n1");
     assert_eq!(executor.written_rows(&site.rollout.inputs).await.unwrap().rows, Some(0));
     site.bed.server.sql("appdb", WRITE);
-    assert!(matches!(site.rollout.clone().step(&executor, "n1", Do::Shut, token(30)).await.outputs.get("others.main.writes"), Some(report) if report.contains("seen")));
+    assert!(matches!(site.rollout.clone().step(&executor, "n1", Do::LockOut, token(30)).await.outputs.get("others.main.writes"), Some(report) if report.contains("seen")));
     assert_ne!(executor.written_rows(&site.rollout.inputs).await.unwrap().rows, Some(0));
     site.restore_needs_acceptance().await;
 }
@@ -147,7 +147,7 @@ async fn a_write_during_a_halt_shows_in_the_preview_and_stops_the_restore() {
 async fn a_write_after_the_last_count_stops_the_restore() {
     let mut site = Watched::migrating(Bed::new(), &[WATCH]).await;
     site.step(Do::Close, 20).await;
-    assert_eq!(site.step(Do::Shut, 30).await.outputs["loss.main"], "0", "it was never unlocked");
+    assert_eq!(site.step(Do::LockOut, 30).await.outputs["loss.main"], "0", "it was never unlocked");
     site.bed.server.sql("appdb", &format!("{OVERRIDE}{WRITE}"));
     site.restore_needs_acceptance().await;
 }

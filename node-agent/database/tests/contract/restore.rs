@@ -14,10 +14,10 @@ pub async fn half_way() -> (Bed, Rollout, PathBuf, String) {
     let before = bed.server.sql("appdb", CONTENT);
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", HALF_A_MIGRATION);
     (bed, rollout, PathBuf::from(&done.outputs["backup.main.set"]), before)
@@ -74,7 +74,7 @@ async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
     value["content"] = content.into();
     std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
     let mut open = rollout.clone().granted("n2", token(35));
-    open.step(&bed.adapter("n2"), "n2", Do::Mint, token(35)).await;
+    open.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(35)).await;
     open.step(&executor, "n1", Do::Admit, token(35)).await;
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Restore, token(36))).await.code, "LK5206");
     open.step(&executor, "n1", Do::Close, token(35)).await;

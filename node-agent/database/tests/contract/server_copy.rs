@@ -27,7 +27,7 @@ impl Upgraded {
         let mut bed = Bed::new();
         bed.back_up_by_copy();
         let (before, executor, mut rollout) = (bed.server.sql("appdb", CONTENT), bed.adapter("n1"), Rollout::new("c-1"));
-        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Open, 14)] {
+        for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Open, 14)] {
             rollout.step(&executor, "n1", what, token(index)).await;
         }
         assert_eq!(rollout.inputs[&StepValue::BackupCopy.of(&main_database())], COPY);
@@ -44,7 +44,7 @@ impl Upgraded {
     async fn lock_out(&mut self) {
         self.rollout.inputs.insert(GOES_BACK.to_owned(), String::new());
         self.rollout.inputs.remove(&StepValue::BackupMark.of(&main_database()));
-        self.rollout.step(&self.executor, "n1", Do::Shut, token(30)).await;
+        self.rollout.step(&self.executor, "n1", Do::LockOut, token(30)).await;
     }
 
     async fn rolls_back(&mut self) {

@@ -24,15 +24,15 @@ struct Upgraded {
 impl Upgraded {
     async fn start() -> Self {
         let bed = Bed::new();
-        let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+        let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
         let logins_before = bed.accounts();
         let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+        for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
             rollout.step(&executor, "n1", what, token(index)).await;
         }
-        rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+        rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
         rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-        let credential = credential(&holder, &rollout.work("n2", Do::Mint, token(20))).await;
+        let credential = credential(&migrator, &rollout.work("n2", Do::CreateLogin, token(20))).await;
         let mut sleeper = client(&credential, SLEEP);
         let session = sleeper.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_for("its session", || bed.temporary_sessions() == "1");
@@ -66,47 +66,47 @@ impl Upgraded {
 /// Its sessions go on through the closing and the opening, and nothing of it is left in the end.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_login_is_kept_until_the_second_closing() {
-    let mut night = Upgraded::start().await;
-    assert_eq!(night.close().await.as_deref(), Some("lk_main_1_20"));
-    night.step(Do::Open, 30).await;
+    let mut scenario = Upgraded::start().await;
+    assert_eq!(scenario.close().await.as_deref(), Some("lk_main_1_20"));
+    scenario.step(Do::Open, 30).await;
     // A late attempt at the first closing is not told of the login.
-    let mut late = night.rollout.clone();
+    let mut late = scenario.rollout.clone();
     late.inputs.remove(LOGIN);
-    night.executor.perform(&late.work("n1", Do::Close, token(20))).await.unwrap();
-    assert!(night.writes() && night.session.try_wait().unwrap().is_none());
-    assert_eq!(night.executor.before_start("").await.unwrap().busy, Vec::<String>::new());
+    scenario.executor.perform(&late.work("n1", Do::Close, token(20))).await.unwrap();
+    assert!(scenario.writes() && scenario.session.try_wait().unwrap().is_none());
+    assert_eq!(scenario.executor.before_start("").await.unwrap().busy, Vec::<String>::new());
     for _twice in 0..2 {
-        night.step(Do::Close, 40).await;
-        night.is_out();
-        assert_eq!(night.bed.accounts(), night.logins_before);
+        scenario.step(Do::Close, 40).await;
+        scenario.is_out();
+        assert_eq!(scenario.bed.accounts(), scenario.logins_before);
     }
 }
 
 /// The rollout halted before the door was reopened.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_shuts_it_out_behind_the_shut_door() {
-    let mut night = Upgraded::start().await;
-    assert!(night.close().await.is_some());
+async fn a_restore_locks_it_out_during_the_lockout() {
+    let mut scenario = Upgraded::start().await;
+    assert!(scenario.close().await.is_some());
     for (what, index) in [(Do::Close, 30), (Do::Quiet, 31), (Do::Restore, 33), (Do::Open, 34)] {
-        night.step(what, index).await;
+        scenario.step(what, index).await;
     }
-    night.is_out();
-    assert_eq!(night.executor.facts(SCHEMA).await.unwrap().schema, "23");
-    assert_eq!(night.bed.accounts(), night.logins_before);
+    scenario.is_out();
+    assert_eq!(scenario.executor.facts(SCHEMA).await.unwrap().schema, "23");
+    assert_eq!(scenario.bed.accounts(), scenario.logins_before);
 }
 
 /// The holder was taken for lost, and its outcome arrived when the executor had locked it out already.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_holder_that_is_half_out_is_not_kept() {
-    let mut night = Upgraded::start().await;
-    let unaware = night.rollout.work("n1", Do::Close, token(20));
+async fn a_migrating_node_that_is_half_out_is_not_kept() {
+    let mut scenario = Upgraded::start().await;
+    let unaware = scenario.rollout.work("n1", Do::Close, token(20));
     for polls in 1.. {
-        assert!(!dies_after(&night.executor, &unaware, polls).await, "it was never seen half-way");
-        let busy = night.executor.before_start("").await.unwrap().busy;
+        assert!(!dies_after(&scenario.executor, &unaware, polls).await, "it was never seen half-way");
+        let busy = scenario.executor.before_start("").await.unwrap().busy;
         if busy.iter().any(|told| told.contains("is closing")) {
             break;
         }
     }
-    assert_eq!(night.close().await, None);
-    night.is_out();
+    assert_eq!(scenario.close().await, None);
+    scenario.is_out();
 }

@@ -1,7 +1,9 @@
 //! A small application database on a server of its own, and adapters for it.
 
 pub use crate::steps::*;
-use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef, WayBack};
+use lockkeeper_core::cluster::{
+    AdminLogin, BackupMethod, DatabaseSpec, Engine, Infrastructure, LockoutMethod, SecretRef,
+};
 use lockkeeper_database::{Means, engines::mariadb::MariaDb};
 pub use lockkeeper_kit::mariadb::{Server, engine, is_mysql, mysql_programs, pick, spelled};
 use std::{
@@ -66,7 +68,7 @@ impl Bed {
                 password: SecretRef("lockkeeper-secret".into()),
             }),
             tls: None,
-            door: Door::Login,
+            lockout: LockoutMethod::Login,
             owner: String::new(),
             infrastructure: vec![Infrastructure {
                 login: "root".into(),
@@ -76,7 +78,7 @@ impl Bed {
             access: Default::default(),
             backups: home.path().join("backups").to_string_lossy().into_owned(),
             executors: Vec::new(),
-            way_back: WayBack::Dump,
+            backup_method: BackupMethod::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),
@@ -87,8 +89,10 @@ impl Bed {
 
     /// Its backups copy the files of tables from this size on. With 0, only the first and last rows of each are compared.
     pub fn by_files(mut self, from_bytes: u64) -> Self {
-        self.spec.way_back =
-            WayBack::Tablespaces { on: lockkeeper_core::ids::MemberName::new("n1").unwrap(), from_bytes };
+        self.spec.backup_method = BackupMethod::Tablespaces {
+            on: lockkeeper_core::ids::MemberName::new("n1").unwrap(),
+            from_bytes,
+        };
         self
     }
 

@@ -79,7 +79,7 @@ impl Bed {
     /// Its backups copy every table's file, and compare only the first and last rows during the outage.
     pub fn back_up_by_copy(&mut self) {
         let on = lockkeeper_core::ids::MemberName::new("n1").unwrap();
-        self.spec.way_back = lockkeeper_core::cluster::WayBack::Tablespaces { on, from_bytes: 0 };
+        self.spec.backup_method = lockkeeper_core::cluster::BackupMethod::Tablespaces { on, from_bytes: 0 };
     }
 
     /// Somebody writes to the server's copy.

@@ -11,13 +11,13 @@ async fn an_executor_that_froze_inside_an_act_opens_nothing_when_it_thaws() {
     let bed = Bed::new();
     let (frozen, other) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&other, "n2", Do::Shut, token(14)).await;
+    rollout.step(&other, "n2", Do::LockOut, token(14)).await;
     let work = rollout.work("n1", Do::Open, token(15));
     let mut act = pin!(frozen.perform(&work));
     while bed.server.sql("", "select is_used_lock('lockkeeper') is not null") != "1" {
         assert!(futures::poll!(act.as_mut()).is_pending(), "it was over before it could freeze");
     }
-    rollout.step(&other, "n2", Do::Shut, token(17)).await;
+    rollout.step(&other, "n2", Do::LockOut, token(17)).await;
     // Its session was ended. It connects again, as after a restart of the server, and finds its token stale.
     assert_eq!(act.await.unwrap_err().code, "LK5201");
     assert!(!bed.can_enter("app"));
@@ -34,7 +34,7 @@ async fn a_restore_that_died_between_two_renames_is_finished_by_the_same_or_a_la
     bed.server
         .sql("appdb", "create table `line\nend\\` (id int primary key, x float) select 1 id, 1234567 x");
     let (executor, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
-    for (act, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (act, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", act, token(index)).await;
     }
     let data = std::path::PathBuf::from(bed.server.sql("", "select @@datadir"));

@@ -54,8 +54,8 @@ async fn an_unclassified_difference_blocks_until_it_is_accepted_and_no_other_one
     rollout.inputs.insert("backup.main.digest".to_owned(), changed("> 400", ">= 401"));
     let executor = bed.adapter("n1");
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", "drop view own; delete from part");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;

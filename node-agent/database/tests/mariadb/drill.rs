@@ -29,11 +29,12 @@ async fn a_thawed_upgrader_tries_to_write_and_nothing_lands() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_in_that_hangs_half_way_does_not_survive_the_close() {
     let bed = Bed::with(&[PATIENT]);
-    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::Shut, token(14)).await;
+    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::LockOut, token(14)).await;
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(20)).await;
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let mut half = stalled(&bed, "lk_main_1_20");
     rollout.step(&bed.adapter("n1"), "n1", Do::Close, token(20)).await;
     assert!(!half.finish(values["credential.password"].expose_secret()), "it was let in after the close");
@@ -54,7 +55,7 @@ async fn a_log_in_that_hangs_half_way_does_not_survive_the_lockout() {
     let bed = Bed::with(&[PATIENT]);
     assert!(bed.can_enter("reporting"));
     let mut half = stalled(&bed, "reporting");
-    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::Shut, token(14)).await;
+    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::LockOut, token(14)).await;
     assert!(!half.finish("reporting-secret"));
 }
 

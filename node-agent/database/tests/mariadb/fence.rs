@@ -8,21 +8,22 @@ use secrecy::ExposeSecret;
 
 /// The password of the grant, as only the holder's host has it.
 async fn password(bed: &Bed, rollout: &Rollout) -> String {
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     values["credential.password"].expose_secret().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_holder_has_its_database_and_cannot_open_the_door() {
+async fn the_migration_has_its_database_and_cannot_unlock() {
     let bed = Bed::new();
     // An underscore in a grant would stand for any letter.
     bed.server.sql("", "create database app_b; create database appXb");
     let mut spec = bed.spec.clone();
     spec.name = "app_b".into();
-    let (executor, holder) = (bed.adapter_for("n1", spec.clone()), bed.adapter_for("n2", spec));
+    let (executor, migrator) = (bed.adapter_for("n1", spec.clone()), bed.adapter_for("n2", spec));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let password = password(&bed, &rollout).await;
     let tries = |sql: &str| {
@@ -69,7 +70,7 @@ async fn an_account_that_views_act_as_is_kept_and_locked() {
 
 /// An event goes on without a session of whoever made it.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_that_the_holder_leaves_keeps_the_grant_from_being_proven_closed() {
+async fn an_event_that_the_migration_leaves_keeps_the_grant_from_being_proven_closed() {
     let bed = Bed::with(&["--event-scheduler=ON"]);
     let executor = bed.adapter("n1");
     let rollout = open_grant(&bed, 20).await;
@@ -87,7 +88,7 @@ async fn an_event_that_the_holder_leaves_keeps_the_grant_from_being_proven_close
 
 /// What the upgrade needs beside its database is given by a role, which must not open the door.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_owners_role_is_the_holders_too() {
+async fn the_owners_role_is_the_migrations_too() {
     let bed = Bed::new();
     bed.server.sql(
         "",
@@ -97,8 +98,8 @@ async fn the_owners_role_is_the_holders_too() {
     spec.owner = "upgrader".into();
     let executor = bed.adapter_for("n1", spec);
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     bed.server.sql("", "grant create user on *.* to upgrader");
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5214");
     bed.server.sql("", "revoke create user on *.* from upgrader");
@@ -106,7 +107,7 @@ async fn the_owners_role_is_the_holders_too() {
     let mut tool = bed.server.client("lk_main_1_20", "elsewhere");
     tool.env("MYSQL_PWD", password(&bed, &rollout).await);
     assert!(tool.args(["-e", "select * from t"]).output().unwrap().status.success());
-    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::CreateLogin, token(20))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,8 +115,8 @@ async fn the_temporary_login_requires_tls_if_the_application_does() {
     let bed = Bed::new();
     bed.server.sql("", "alter user app@'%' require ssl");
     let (executor, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1").granted("n2", token(20)));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     assert_eq!(bed.server.sql("", "select ssl_type from mysql.user where user = 'lk_main_1_20'"), "ANY");
 }

@@ -41,7 +41,7 @@ impl Pair {
 
     async fn failed(&self) -> Rollout {
         let mut rollout = Rollout::new("c-1");
-        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+        for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
             rollout.step(&self.bed.adapter("n1"), "n1", what, token(index)).await;
         }
         self.bed.server.sql("appdb", HALF_A_MIGRATION);

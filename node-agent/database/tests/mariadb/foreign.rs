@@ -26,7 +26,7 @@ async fn a_lock_is_told_with_what_releases_it() {
     wait_for("the writer is gone", || bed.server.sql("", there) == "0");
     let seen = executor.foreign_locks().await.unwrap();
     let [lock] = seen.locks.as_slice() else { panic!("{seen:?}") };
-    assert_eq!((lock.life, lock.holder.as_str()), (Life::Dead, "web1 (10.0.0.5)"));
+    assert_eq!((lock.life, lock.held_by.as_str()), (Life::Dead, "web1 (10.0.0.5)"));
     // What a person is told to run works here, and leaves no lock.
     bed.server.sql("appdb", &lock.sql.join(" "));
     assert_eq!(executor.foreign_locks().await.unwrap().locks, []);

@@ -47,7 +47,7 @@ async fn backed_up(executor: &dyn DatabaseAdapter) -> Rollout {
     for (key, value) in [("query", SCHEMA), ("before", "23"), ("after", "26")] {
         rollout.inputs.insert(format!("schema.main.{key}"), value.into());
     }
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(executor, "n1", what, token(index)).await;
     }
     rollout
@@ -57,14 +57,15 @@ async fn backed_up(executor: &dyn DatabaseAdapter) -> Rollout {
 async fn sessions_and_locks_count_on_nodes_that_are_not_listed() {
     let mut galera = Galera::start(true);
     galera.bed.spec.instances = vec![galera.address(1)];
-    let (executor, holder) = (galera.bed.adapter("n1"), galera.bed.adapter("n2"));
+    let (executor, migrator) = (galera.bed.adapter("n1"), galera.bed.adapter("n2"));
     let seen = executor.replication(None).await.unwrap().unwrap();
     assert_eq!((seen.primary, seen.standbys.len()), (galera.address(0), 2));
 
     let _writer = connect(galera.node(2), "app", "app-secret");
     assert_eq!(executor.foreign_locks().await.unwrap().writers.len(), 1);
     let mut rollout = Rollout::new("c-1");
-    let Precheck::Blocked(blocked) = executor.precheck(&rollout.work("n1", Do::Shut, token(11))).await else {
+    let Precheck::Blocked(blocked) = executor.precheck(&rollout.work("n1", Do::LockOut, token(11))).await
+    else {
         panic!("the writer was not seen");
     };
     assert!(blocked.code == "LK5202" && blocked.text.contains(&galera.address(2)), "{blocked:?}");
@@ -76,19 +77,19 @@ async fn sessions_and_locks_count_on_nodes_that_are_not_listed() {
     let hold = "select get_lock('lockkeeper', 0), sleep(600)";
     let agent = Running::start(galera.node(2).client("lockkeeper", "").args(["-e", hold]));
     wait_for("it has the lock", || galera.node(2).sql("", "select is_free_lock('lockkeeper')") == "0");
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Shut, token(11))).await.code, "LK5231");
+    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::LockOut, token(11))).await.code, "LK5231");
     drop(agent);
 
     let mut rollout = backed_up(&executor).await;
-    let [login, password] = rollout.admitted(&executor, &holder).await;
+    let [login, password] = rollout.admitted(&executor, &migrator).await;
     assert!((0..3).all(|at| !galera.can_write(at)));
     let _tool = connect(galera.node(2), &login, &password);
-    let watched = rollout.work("n2", Do::Mint, token(20));
-    holder.watch(&watched).await.unwrap();
+    let watched = rollout.work("n2", Do::CreateLogin, token(20));
+    migrator.watch(&watched).await.unwrap();
     galera.node(2).sql("", "set wsrep_on = off; alter user app account unlock");
-    assert_eq!(holder.watch(&watched).await.unwrap_err().code.as_str(), "LK5234");
+    assert_eq!(migrator.watch(&watched).await.unwrap_err().code.as_str(), "LK5234");
     galera.node(2).sql("", "set wsrep_on = off; alter user app account lock");
-    upgrade(&holder, &watched).await;
+    upgrade(&migrator, &watched).await;
     assert_eq!(rollout.step(&executor, "n1", Do::Close, token(20)).await.outputs["judge.main"], "26");
     assert_eq!(sessions(galera.node(2), &format!("user = '{login}'")), "0");
 
@@ -116,12 +117,12 @@ async fn a_backup_is_restored_on_all_nodes_after_its_own_died_in_a_schema_change
             .node(at)
             .sql("appdb", "set wsrep_sync_wait = 15; insert into record (body) values (nextval(spread))");
     }
-    let (executor, holder) = (galera.bed.adapter("n1"), galera.bed.adapter("n2"));
+    let (executor, migrator) = (galera.bed.adapter("n1"), galera.bed.adapter("n2"));
     let identity = executor.facts(SCHEMA).await.unwrap().identity;
     let mut rollout = backed_up(&executor).await;
     let content = "checksum table metadata, record, part; select * from recent; select next_not_cached_value from ticket";
     let before = galera.node(0).sql("appdb", content);
-    let [login, password] = rollout.admitted(&executor, &holder).await;
+    let [login, password] = rollout.admitted(&executor, &migrator).await;
     let slow = "alter table record add slow char(128) as (sha2(repeat(body, 200000), 512)) stored";
     let _tool =
         Running::start(galera.node(0).client(&login, "appdb").env("MYSQL_PWD", password).args(["-e", slow]));
@@ -233,7 +234,7 @@ async fn check_refuses_what_cannot_be_served_and_names_it() {
 
     // In a clone, the fencing table names other servers.
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&one, "n1", Do::Shut, token(11)).await;
+    rollout.step(&one, "n1", Do::LockOut, token(11)).await;
     galera.node(0).sql("", "update lockkeeper.target_1 set fingerprint = '11111111,22222222'");
     assert_eq!(refused(&one, &rollout.work("n1", Do::Open, token(12))).await, "LK5204");
 }

@@ -7,13 +7,14 @@ use std::process::Command;
 
 async fn grant(bed: &Bed, rollout: &mut Rollout, index: u64) {
     *rollout = std::mem::replace(rollout, Rollout::new("c-1")).granted("n2", token(index));
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(index)).await;
     rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(index)).await;
 }
 
 /// What a vendor's tool says to the server before it ends with a failure.
 async fn tool(bed: &Bed, rollout: &Rollout, index: u64, sql: &str) {
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(index))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(index))).await.unwrap();
     let value = |key: &str| values[&format!("credential.{key}")].expose_secret();
     let output = Command::new(engine())
         .args(["--no-defaults", "-h", value("host"), "-P", value("port"), "-u", value("user")])
@@ -36,7 +37,7 @@ async fn only_who_wrote_nothing_that_stayed_left_the_database_untouched() {
     for (what, value) in [("query", SCHEMA), ("before", "23"), ("after", "26")] {
         rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
     }
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     for (index, sql, why) in [

@@ -108,8 +108,8 @@ async fn the_session_that_blocks_a_migration_is_named() {
         program: String::new(),
     });
     bed.server.sql("elsewhere", "create table record (id int primary key); insert into record values (1)");
-    let (holder, mut rollout) = (bed.adapter("n2"), Rollout::new("c-1").granted("n2", token(20)));
-    let login = rollout.admitted(&bed.adapter("n1"), &holder).await;
+    let (migrator, mut rollout) = (bed.adapter("n2"), Rollout::new("c-1").granted("n2", token(20)));
+    let login = rollout.admitted(&bed.adapter("n1"), &migrator).await;
     let hold = |user, database| {
         let sql =
             "begin; select count(*) from record force index (primary) lock in share mode; do sleep(600)";
@@ -132,7 +132,7 @@ async fn the_session_that_blocks_a_migration_is_named() {
         let mut monitor = hold("reporting", "appdb");
         crate::lock_wait::is_named_and_ended_as_advised(
             &rollout,
-            &holder,
+            &migrator,
             &mut client(&bed, &login, sql),
             |sql| bed.server.sql("", sql),
         )

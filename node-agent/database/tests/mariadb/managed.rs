@@ -27,7 +27,7 @@ async fn sessions_are_ended_by_the_providers_procedure_and_its_own_stays() {
     wait_for("both to be connected", || bed.server.sql("", listed) == "rdsadmin,reporting");
     assert_eq!(unmet().await, []);
     assert_eq!(bed.adapter("n1").foreign_locks().await.unwrap().writers, []);
-    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::Shut, token(11)).await;
+    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::LockOut, token(11)).await;
     assert_eq!(bed.server.sql("", listed), "rdsadmin");
     assert!(bed.can_enter("rdsadmin") && !bed.can_enter("app"));
 }

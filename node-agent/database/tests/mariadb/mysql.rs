@@ -85,7 +85,7 @@ async fn an_account_that_can_grant_itself_any_role_is_a_superuser() {
     let bed = Bed::new();
     bed.server.sql("", "grant role_admin on *.* to other");
     assert_eq!(
-        refused(&bed.adapter("n1"), &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await,
+        refused(&bed.adapter("n1"), &Rollout::new("c-1").work("n1", Do::LockOut, token(9))).await,
         "LK5209"
     );
 }

@@ -28,13 +28,13 @@ async fn a_dump_that_names_its_database_is_proven_without_touching_it_and_restor
     let touched =
         "select argument from mysql.general_log where argument regexp '^(alter database|/.*trigger) `appdb`'";
     assert_eq!(bed.server.sql("", touched), "");
-    rollout.step(&adapter, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&adapter, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", "drop trigger part_BEFORE_INSERT; drop procedure old");
     rollout.step(&adapter, "n1", Do::Close, token(20)).await;
     rollout.grants.clear();
-    for (what, index) in [(Do::Quiet, 31), (Do::Shut, 32), (Do::Restore, 33)] {
+    for (what, index) in [(Do::Quiet, 31), (Do::LockOut, 32), (Do::Restore, 33)] {
         rollout.step(&adapter, "n1", what, token(index)).await;
     }
     assert_eq!(bed.server.sql("appdb", PROGRAMS), before);

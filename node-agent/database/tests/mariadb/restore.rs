@@ -25,7 +25,7 @@ async fn a_touched_database_is_what_it_was_and_the_failed_tables_are_kept() {
     let (bed, mut rollout, set, before) = touched().await;
     let executor = bed.adapter("n1");
     rollout.step(&executor, "n1", Do::Quiet, token(31)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(32)).await;
     let done = rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert!(done.evidence.contains("kept in appdb__failed_1_33"), "{}", done.evidence);
     assert_eq!(bed.server.sql("appdb", CONTENT), before);
@@ -85,15 +85,15 @@ async fn foreign_keys_of_other_databases_refer_to_what_was_restored() {
 
 /// Between two grants: the set is back, and another holder upgrades it; the door is never open meanwhile.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_database_is_upgraded_by_another_holder() {
+async fn a_restored_database_is_upgraded_by_another_migrating_node() {
     let (bed, mut rollout, _set, _before) = touched().await;
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n3"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n3"));
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     rollout = rollout.granted("n3", token(40));
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
-    rollout.step(&holder, "n3", Do::Mint, token(40)).await;
+    rollout.step(&migrator, "n3", Do::CreateLogin, token(40)).await;
     rollout.step(&executor, "n1", Do::Admit, token(40)).await;
-    upgrade(&holder, &rollout.work("n3", Do::Mint, token(40))).await;
+    upgrade(&migrator, &rollout.work("n3", Do::CreateLogin, token(40))).await;
     let closed = rollout.step(&executor, "n1", Do::Close, token(40)).await;
     assert_eq!(closed.outputs["judge.main"], "26");
     assert!(!bed.can_enter("app"), "the door was shut all the time");
@@ -122,7 +122,7 @@ async fn a_restore_that_was_cut_anywhere_is_finished_by_its_repetition() {
 
 /// Whether the application wrote after the door was reopened is told when everybody is out again.
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_since_the_door_was_reopened_are_noticed() {
+async fn writes_since_the_unlock_are_noticed() {
     let (bed, mut rollout, _set, _before) = touched().await;
     let executor = bed.adapter("n1");
     rollout.step(&executor, "n1", Do::Open, token(31)).await;
@@ -159,7 +159,7 @@ async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
     // As the first lines say.
     std::fs::write(bed.home().join(".lockkeeper.cnf"), "[client]\npassword=\"lockkeeper-secret\"\n").unwrap();
     let plan = plan(&bed.spec);
-    for line in by_hand::holder_out(&plan, &main_database(), token(20)) {
+    for line in by_hand::lock_out_migration(&plan, &main_database(), token(20)) {
         paste(&bed, &line);
     }
     assert!(!bed.logins().contains("lk_"), "the holder is out");
@@ -183,7 +183,7 @@ async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
     let name = main_database();
     let backup = DatabaseAction { database: name.clone(), set: "set-7".into() };
     for lines in
-        [by_hand::sessions(&plan, &name), by_hand::backup(&plan, &backup), by_hand::shut(&plan, &name)]
+        [by_hand::sessions(&plan, &name), by_hand::backup(&plan, &backup), by_hand::lock_out(&plan, &name)]
     {
         // What is left to the reader has a word in capitals.
         let whole = lines.iter().filter(|line| !line.contains("LOGIN") && !line.contains("kill ID"));
@@ -220,7 +220,7 @@ async fn a_proof_of_0_2_0_still_leads_back() {
     proof["content"] = "6d0278c894d7fdf0c5835f2df55d5871".into();
     assert!(proof.as_object_mut().unwrap().remove("reprinted").is_some());
     std::fs::write(&file, serde_json::to_vec(&proof).unwrap()).unwrap();
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     bed.server.sql("appdb", "delete from part");
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert_eq!(bed.server.sql("appdb", "select count(*) from part"), "50");

@@ -2,7 +2,7 @@
 //! after. `LOCKKEEPER_SCHEMAS=DIR tests/quick database/mariadb real_applications` does it with every `.sql` file of a directory.
 
 use super::bed::*;
-use crate::judge::{Judge, all_come_back, applications, schemas};
+use crate::dump_oracle::{DumpOracle, all_come_back, applications, schemas};
 use lockkeeper_core::rollout::files::GOES_BACK;
 use lockkeeper_database::{Copied, DatabaseAdapter};
 use regex::bytes::Regex;
@@ -24,8 +24,8 @@ pub fn ours() -> PathBuf {
 }
 
 /// Notes how the application's database reads.
-pub fn judge(bed: &Bed) -> Judge {
-    Judge::new(engine(), bed.server.socket().display().to_string(), bed.home())
+pub fn dump_oracle(bed: &Bed) -> DumpOracle {
+    DumpOracle::new(engine(), bed.server.socket().display().to_string(), bed.home())
 }
 
 /// Fills the application's database with a file alone, by the application's account.
@@ -55,7 +55,8 @@ pub fn fill(bed: &Bed, file: &Path) {
 
 /// Drops and changes whatever can be, as the holder of a grant.
 async fn vandalise(bed: &Bed, rollout: &Rollout) {
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let everything = "
         select concat('delete from `', replace(table_name, '`', '``'), '`;') from information_schema.tables
             where table_schema = 'appdb' and table_type not in ('VIEW', 'SEQUENCE')
@@ -92,7 +93,7 @@ async fn comes_back_by_files(file: PathBuf) -> Result<String, String> {
 
 /// The same of what a bed holds.
 pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
-    let judge = judge(bed);
+    let oracle = dump_oracle(bed);
     let executor = bed.adapter("n1");
     let invokers = "select routine_name from information_schema.routines
         where routine_schema = 'appdb' and routine_type = 'FUNCTION' and security_type = 'INVOKER'";
@@ -114,10 +115,10 @@ pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     drop(copied);
     copier.clean().await.unwrap();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Quiet, 10), (Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::Quiet, 10), (Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.try_step(&executor, "n1", what, token(index)).await?;
     }
-    rollout.try_step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await?;
+    rollout.try_step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await?;
     rollout.try_step(&executor, "n1", Do::Admit, token(20)).await?;
     vandalise(bed, &rollout).await;
     for (what, index) in [(Do::Close, 20), (Do::Restore, 33)] {
@@ -132,7 +133,7 @@ pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     }
     rollout.try_step(&executor, "n1", Do::Open, token(35)).await?;
     assert_eq!(executor.facts("").await.unwrap().schema, fingerprint, "the restore changed the fingerprint");
-    judge.same().map(|same| if copy.is_empty() { same } else { format!("{same}, by files") })
+    oracle.same().map(|same| if copy.is_empty() { same } else { format!("{same}, by files") })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -151,15 +152,15 @@ async fn real_applications_and_our_schemas_come_back_from_tablespaces() {
 }
 
 #[test]
-fn the_judge_notices_every_damage() {
+fn the_oracle_notices_every_damage() {
     let bed = Bed::new();
     bed.server.sql("appdb", super::damage::MORE);
-    let judge = judge(&bed);
-    assert_eq!(judge.same().map(|said| said[..4].to_owned()), Ok("same".into()));
+    let oracle = dump_oracle(&bed);
+    assert_eq!(oracle.same().map(|said| said[..4].to_owned()), Ok("same".into()));
     let mut damages = vec!["revoke execute on procedure report from web@'%'"];
     let planted = super::damage::damages();
     damages.extend(planted.iter().map(|(damage, _)| damage.as_str()));
-    let blind = judge.blind_to(&damages, |damage| {
+    let blind = oracle.blind_to(&damages, |damage| {
         bed.server.sql("appdb", &format!("set foreign_key_checks = 0; {damage}"));
     });
     assert!(blind.is_empty(), "not noticed: {blind:#?}");

@@ -2,7 +2,7 @@
 
 use super::bed::*;
 use crate::self_test::*;
-use lockkeeper_database::self_test::Outcome;
+use lockkeeper_database::self_test::CheckOutcome;
 use std::path::PathBuf;
 
 /// Databases, accounts with their locks, and privileges on databases.
@@ -60,7 +60,7 @@ async fn each_withheld_privilege_is_named_with_the_first_check_that_needs_it() {
         bed.server.sql("", &format!("revoke {privilege}{also} on *.* from lockkeeper@'%'"));
         let section = watched(&bed.spec, PathBuf::new(), at("end-session", Then::Interrupt)).await.unwrap();
         assert_eq!(section.missing_privileges, [privilege]);
-        assert_eq!(with(&section, Outcome::Failed), failed, "{section:#?}");
+        assert_eq!(with(&section, CheckOutcome::Failed), failed, "{section:#?}");
         assert_eq!(state(&bed), before, "{privilege}");
         bed.server.sql("", "grant all on *.* to lockkeeper@'%' with grant option");
     }
@@ -72,7 +72,7 @@ async fn an_early_end_leaves_nothing_and_a_real_lockout_is_kept() {
     nothing_stays_after_an_early_end(&bed.spec, PathBuf::new(), || state(&bed)).await;
 
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(11)).await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::LockOut, token(11)).await;
     let tables =
         ["target", "upgrade_grant", "door", "mark", "audit"].map(|table| format!("select * from {table}_1"));
     let with_fencing = || state(&bed) + &bed.server.sql("lockkeeper", &tables.join("; "));

@@ -33,7 +33,7 @@ const SHARED: &str = "
     grant select on appdb.metadata to public";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_account_goes_on_in_other_databases_while_the_door_is_shut() {
+async fn an_account_goes_on_in_other_databases_during_the_lockout() {
     let bed = Bed::new();
     bed.server.sql("appdb", SHARED);
     let who = ["web@'%'", "clerk", "public", "other@'%'", "app@'%'"];
@@ -59,14 +59,14 @@ async fn an_account_goes_on_in_other_databases_while_the_door_is_shut() {
     rollout.step(&executor, "n1", Do::Quiet, token(11)).await;
     // Its transaction might hold a write in this database, so the door waits for its end.
     for attempt in [12, 13] {
-        let refused = act_refused(&executor, &rollout.work("n1", Do::Shut, token(attempt))).await;
+        let refused = act_refused(&executor, &rollout.work("n1", Do::LockOut, token(attempt))).await;
         assert!(refused.code == "LK5226" && refused.text.contains("of web in elsewhere"), "{refused}");
     }
     bed.server.sql("", &format!("kill {}", bed.server.sql("", "select is_used_lock('end of month')")));
     holds.wait().unwrap();
     assert!(billing.wait().unwrap().success(), "it was ended");
     assert_eq!(bed.server.sql("elsewhere", "select * from t"), "5");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert!(bed.may("web", "insert into elsewhere.t values (1); select * from elsewhere.t"));
     for here in [
         "select * from appdb.record",
@@ -80,7 +80,7 @@ async fn an_account_goes_on_in_other_databases_while_the_door_is_shut() {
         !bed.may("other", "select * from appdb.metadata") && bed.may("other", "select * from elsewhere.t")
     );
     assert!(bed.logins().ends_with("lockkeeper,other,root,web"), "{}", bed.logins());
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     // What the upgrade drops takes its privileges along, or keeps them for the next of its name.
     bed.server.sql("appdb", "drop procedure report; drop table gone");
@@ -122,7 +122,7 @@ async fn privileges_survive_a_crash_in_the_middle_of_taking_and_giving() {
     for (round, polls) in (1..=8).map(|n| n * 9).enumerate() {
         let at = 40 + 10 * round as u64;
         let mut rollout = Rollout::new("c-1");
-        for (what, index) in [(Do::Shut, at), (Do::Open, at + 5)] {
+        for (what, index) in [(Do::LockOut, at), (Do::Open, at + 5)] {
             cut += u32::from(!dies_after(&executor, &rollout.work("n1", what, token(index)), polls).await);
             wait_for("its sessions to end", || {
                 let ours = "select count(*) from information_schema.processlist where user = 'lockkeeper'";
@@ -147,7 +147,7 @@ async fn the_lines_of_the_sheet_give_privileges_back() {
     bed.server.sql("appdb", SHARED);
     let before = bed.grants("web@'%'");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(14)).await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::LockOut, token(14)).await;
     assert_ne!(sorted(&bed.grants("web@'%'")), sorted(&before));
     std::fs::write(bed.home().join(".lockkeeper.cnf"), "[client]\npassword=\"lockkeeper-secret\"\n").unwrap();
     for line in by_hand::open(&plan(&bed.spec), &main_database(), rollout.captured.as_deref()) {
@@ -163,8 +163,8 @@ async fn the_repairs_of_doctor_end_an_attempt_and_a_lockout() {
     bed.server.sql("appdb", SHARED);
     let (grants, logins, executor) = (bed.grants("web@'%'"), bed.logins(), bed.adapter("n1"));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     std::fs::write(bed.home().join(".lockkeeper.cnf"), "[client]\npassword=\"lockkeeper-secret\"\n").unwrap();
     paste(&bed, &executor.servers().await.unwrap().lockouts[0].logins["lk_main_1_20"]);
@@ -178,16 +178,16 @@ async fn the_repairs_of_doctor_end_an_attempt_and_a_lockout() {
 
 /// Up to now accounts were locked, whatever else they used: such a door opens.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_door_that_an_earlier_build_shut_is_opened() {
+async fn a_lockout_by_an_earlier_build_is_lifted() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert_eq!(rollout.captured.as_deref(), Some(r#"{"logins":["app@%","reporting@%"]}"#));
     // As it is then: locked, and with something else to do.
     bed.server.sql("", "grant select on elsewhere.* to app@'%'; drop table if exists lockkeeper.taken_1");
     assert!(!bed.logins().contains("app"));
-    rollout.step(&executor, "n1", Do::Shut, token(15)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(15)).await;
     let opened = rollout.step(&executor, "n1", Do::Open, token(20)).await;
     assert_eq!(opened.read_back, rollout.captured);
     assert!(bed.can_enter("app") && bed.can_enter("reporting"));
@@ -206,14 +206,17 @@ async fn who_is_let_in_by_privileges_on_several_databases_is_named_by_day() {
         let (_, seen) = acts.iter().find(|(act, _)| *act == "lock out all clients").unwrap();
         let told = seen.clone().unwrap_err();
         assert!(told.code == "LK5209" && told.text.contains("report@%"), "{wide}: {told}");
-        assert_eq!(refused(&executor, &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await, "LK5209");
+        assert_eq!(
+            refused(&executor, &Rollout::new("c-1").work("n1", Do::LockOut, token(9))).await,
+            "LK5209"
+        );
         bed.server.sql("", "revoke all privileges, grant option from report@'%'");
     }
     assert!(bed.logins().contains("report"));
     // Where there is nothing else to use, a lock harms nobody.
     bed.server.sql("", "grant select on *.* to report@'%'; drop database elsewhere");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(9)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(9)).await;
     assert!(rollout.captured.as_deref().unwrap().contains(r#""report@%""#));
     rollout.step(&executor, "n1", Do::Open, token(10)).await;
     assert!(bed.can_enter("report"));
@@ -232,7 +235,7 @@ async fn who_a_view_acts_as_keeps_its_privileges_and_is_locked() {
     let (_, seen) = acts.iter().find(|(act, _)| *act == "lock out all clients").unwrap();
     assert!(seen.as_ref().unwrap().ends_with("have them as definer: app@%"), "{seen:?}");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert!(!bed.logins().contains("app"));
     assert_eq!(bed.server.sql("appdb", "select count(*) from theirs"), "50");
     rollout.step(&executor, "n1", Do::Open, token(15)).await;
@@ -249,7 +252,7 @@ async fn privileges_on_routines_come_back_with_a_restore() {
     let before = who.map(|who| bed.grants(who));
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     bed.server.sql("appdb", "drop procedure report; update metadata set value = '24'");

@@ -45,7 +45,7 @@ async fn a_copy_in_another_format_on_disk_is_equal_if_its_values_are() {
     rollout.inputs.insert(digest, put(set, "views.sql", &whole, |_| {}));
     let proof = rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     assert!(proof.evidence.contains("by value"), "{}", proof.evidence);
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     let before = bed.server.sql("appdb", "select * from old");
     bed.server.sql("appdb", "update old set at = null");
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
@@ -154,7 +154,7 @@ async fn every_table_comes_back_whatever_the_servers_mode_is() {
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1");
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     bed.server.sql("appdb", "delete from zero");
@@ -190,15 +190,15 @@ async fn a_database_may_have_any_name_that_the_server_takes() {
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql(&bed.spec.name, "drop table t; create table half (id int)");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     rollout.grants.clear();
-    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(32)).await;
     let restored = rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert!(restored.evidence.contains("__failed_1_33"), "{}", restored.evidence);
     rollout.step(&executor, "n1", Do::Open, token(34)).await;
@@ -221,7 +221,7 @@ async fn a_wrong_engine_is_named() {
         "{failure}"
     );
     assert_eq!(
-        refused(&bed.adapter("n1"), &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await,
+        refused(&bed.adapter("n1"), &Rollout::new("c-1").work("n1", Do::LockOut, token(9))).await,
         "LK5228"
     );
 }

@@ -35,7 +35,7 @@ async fn checks_pass_only_with_both_keys() {
 async fn it_is_locked_out_until_the_backup_is_restored() {
     let mut site = Watched::backed_up(bed(), &[WATCH, WATCH_UNTIL_UNLOCK]).await;
     site.migrate(20, "update metadata set value = '24'; create table elsewhere.added (id int)").await;
-    for (what, index) in [(Do::Close, 20), (Do::Shut, 30), (Do::Restore, 31), (Do::Open, 32)] {
+    for (what, index) in [(Do::Close, 20), (Do::LockOut, 30), (Do::Restore, 31), (Do::Open, 32)] {
         assert!(!site.bed.can_enter("app"), "before {what:?}");
         assert_eq!(site.others(what, index).await, OtherWrites::None, "{what:?}");
     }

@@ -4,10 +4,10 @@ use super::{
     bed::*,
     damage::{MORE, damages, put},
     disks::SmallDisk,
-    schemas::judge,
+    schemas::dump_oracle,
 };
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     observe::COPY_TABLESPACES,
     plan::{
         StepValue,
@@ -37,7 +37,7 @@ const EMPTY: u64 = 65_536;
 /// Locks the database, and takes and verifies its backup.
 async fn backed_up(executor: &MariaDb) -> (Rollout, BackupSet) {
     let mut rollout = Rollout::new("c-1");
-    rollout.step(executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(executor, "n1", Do::Backup, token(12)).await;
     rollout.step(executor, "n1", Do::Prove, token(13)).await;
     (rollout, BackupSet::open(&PathBuf::from(&done.outputs["backup.main.set"])).unwrap().unwrap())
@@ -56,7 +56,7 @@ fn table_id(bed: &Bed, name: &str) -> String {
 async fn a_rollback_moves_the_copy_in_also_after_a_restart_of_the_server() {
     let mut bed = Bed::new().by_files(LARGE_TABLE);
     bed.server.sql("appdb", &format!("{MORE}; {LARGE}; delete from large where id > 15000"));
-    let (judge, executor) = (judge(&bed), bed.adapter("n1"));
+    let (oracle, executor) = (dump_oracle(&bed), bed.adapter("n1"));
     let (mut rollout, set) = backed_up(&executor).await;
     assert!(dumped_bytes(&set) < 100_000);
     let programs = format!("select count(*) from information_schema.events where event_schema = '{COPY}'");
@@ -71,7 +71,7 @@ async fn a_rollback_moves_the_copy_in_also_after_a_restart_of_the_server() {
     rollout.step(&executor, "n1", Do::Open, token(31)).await;
     assert_eq!([table_id(&bed, "appdb/large"), bed.databases("lk")], [copied, String::new()]);
     assert_eq!(bed.server.sql("appdb", BY_INDEX), "15000");
-    judge.same().unwrap();
+    oracle.same().unwrap();
 }
 
 /// An old snapshot keeps the server from removing deleted rows. It then imports the table with its index marked as corrupt.
@@ -125,7 +125,7 @@ async fn a_restore_refuses_a_changed_large_table_and_takes_a_changed_small_one_f
         // `large` is beyond what is compared.
         let bed = Bed::new().by_files(200_000);
         bed.server.sql("appdb", LARGE);
-        let (judge, executor) = (judge(&bed), bed.adapter("n1"));
+        let (oracle, executor) = (dump_oracle(&bed), bed.adapter("n1"));
         let (mut rollout, set) = backed_up(&executor).await;
         assert_eq!(set.proof().unwrap().unwrap().reprinted.sampled, ["large"]);
         bed.server.sql(COPY, damage);
@@ -139,7 +139,7 @@ async fn a_restore_refuses_a_changed_large_table_and_takes_a_changed_small_one_f
             None => drop(rollout.step(&executor, "n1", Do::Restore, token(30)).await),
         }
         rollout.step(&executor, "n1", Do::Open, token(31)).await;
-        judge.same().unwrap();
+        oracle.same().unwrap();
         executor.forget_set(&rollout.work("n1", Do::Backup, token(32)), &set).await.unwrap();
         assert_eq!(bed.databases("lk"), "");
     }
@@ -156,7 +156,7 @@ async fn a_migration_that_wrote_into_a_large_table_has_not_left_the_database_as_
     {
         rollout.inputs.insert(value.of(&main_database()), text.to_owned());
     }
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", "update record set body = 'other' where id = 250");
     let done = rollout.step(&executor, "n1", Do::Close, token(20)).await;
@@ -166,8 +166,8 @@ async fn a_migration_that_wrote_into_a_large_table_has_not_left_the_database_as_
 #[tokio::test(flavor = "multi_thread")]
 async fn each_step_is_finished_by_a_later_attempt_wherever_it_was_cut_off() {
     let bed = Bed::new().by_files(0);
-    let (judge, executor, mut rollout) = (judge(&bed), bed.adapter("n1"), Rollout::new("c-1"));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    let (oracle, executor, mut rollout) = (dump_oracle(&bed), bed.adapter("n1"), Rollout::new("c-1"));
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let mut attempt = 12;
     for (what, goes_back) in
         [(Do::Backup, false), (Do::Prove, false), (Do::Restore, false), (Do::Restore, true)]
@@ -192,7 +192,7 @@ async fn each_step_is_finished_by_a_later_attempt_wherever_it_was_cut_off() {
         attempt += 1;
     }
     rollout.step(&executor, "n1", Do::Open, token(attempt)).await;
-    judge.same().unwrap();
+    oracle.same().unwrap();
     assert_eq!(bed.databases("lk"), "");
 }
 
@@ -201,7 +201,7 @@ async fn each_step_is_finished_by_a_later_attempt_wherever_it_was_cut_off() {
 async fn a_restore_that_died_after_its_move_leaves_no_empty_database() {
     for (goes_back, next, kept) in [(false, 30, COPY), (true, 30, ""), (true, 31, "")] {
         let bed = Bed::new().by_files(0);
-        let (judge, executor) = (judge(&bed), bed.adapter("n1"));
+        let (oracle, executor) = (dump_oracle(&bed), bed.adapter("n1"));
         let (mut rollout, _set) = backed_up(&executor).await;
         bed.server.sql("appdb", "delete from record where id > 300");
         rollout.inputs.extend(goes_back.then(|| (GOES_BACK.to_owned(), String::new())));
@@ -213,7 +213,7 @@ async fn a_restore_that_died_after_its_move_leaves_no_empty_database() {
         rollout.step(&executor, "n1", Do::Restore, token(next)).await;
         assert_eq!(bed.databases("lk"), kept, "goes back: {goes_back}, token {next}");
         rollout.step(&executor, "n1", Do::Open, token(32)).await;
-        judge.same().unwrap();
+        oracle.same().unwrap();
     }
 }
 
@@ -246,12 +246,12 @@ async fn shows_that_it_can(bed: &Bed) -> bool {
 async fn a_trial_chooses_files_for_a_large_database_and_keeps_a_dump_that_brings_it_back() {
     let mut bed = Bed::new();
     assert_eq!((choice(&bed.adapter("n1")).await, shows_that_it_can(&bed).await), (None, false));
-    bed.spec.way_back = WayBack::Auto;
+    bed.spec.backup_method = BackupMethod::Auto;
     assert!(shows_that_it_can(&bed).await);
     let bed = bed.by_files(LARGE_TABLE);
     assert!(matches!(choice(&bed.adapter("n1")).await, Some(BackupChoice::Dump { .. })), "it is small");
     bed.server.sql("appdb", LARGE);
-    let judge = judge(&bed);
+    let oracle = dump_oracle(&bed);
     let Some(BackupChoice::Tablespaces { dump, tables }) = choice(&bed.adapter("n1")).await else {
         panic!("it is large")
     };
@@ -262,7 +262,7 @@ async fn a_trial_chooses_files_for_a_large_database_and_keeps_a_dump_that_brings
         let file = std::fs::File::open(Path::new(&dump).join(name)).unwrap();
         assert!(bed.server.client("root", "appdb").stdin(file).status().unwrap().success());
     }
-    judge.same().unwrap();
+    oracle.same().unwrap();
     assert_eq!(bed.databases("lk"), "");
 }
 

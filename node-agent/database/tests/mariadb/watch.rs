@@ -22,7 +22,7 @@ async fn tables_of_other_engines_are_compared_by_content() {
         site.step(Do::Open, index).await;
         assert_eq!(executor.written_rows(&site.rollout.inputs).await.unwrap().rows, Some(0), "{engine}");
         site.bed.server.sql("appdb", &format!("update t_{engine} set n = n + 1"));
-        assert_eq!(site.step(Do::Shut, index + 1).await.outputs["loss.main"], "uncounted", "{engine}");
+        assert_eq!(site.step(Do::LockOut, index + 1).await.outputs["loss.main"], "uncounted", "{engine}");
     }
 }
 

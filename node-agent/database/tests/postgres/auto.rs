@@ -5,7 +5,7 @@ use super::{
     copied::{CONTENT, databases, frame},
 };
 use lockkeeper_core::{
-    cluster::WayBack, observe::BACKUP_ADVICE, plan::trial::BackupChoice, rollout::files::GOES_BACK,
+    cluster::BackupMethod, observe::BACKUP_ADVICE, plan::trial::BackupChoice, rollout::files::GOES_BACK,
 };
 use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, engines::postgres::Postgres};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ const COPY: &str = "lk_copy_main_1_12";
 async fn a_trial_keeps_a_dump_that_brings_the_database_back_without_lockkeeper() {
     let mut bed = Bed::new();
     assert_eq!(choice(&bed.adapter("n1")).await, None);
-    bed.spec.way_back = WayBack::Auto;
+    bed.spec.backup_method = BackupMethod::Auto;
     choice(&bed.adapter("n1")).await;
     bed.server.sql("appdb", "insert into record (body) values ('after the first trial')");
     let before = bed.server.sql("appdb", CONTENT);
@@ -51,8 +51,10 @@ async fn check_advises_it_only_where_a_large_database_is_dumped() {
         "appdb",
         "create unlogged table large (n integer) with (fillfactor = 10); insert into large select generate_series(1, 300000)",
     );
-    for (method, advised) in [(WayBack::Dump, true), (WayBack::Auto, false), (WayBack::Copy, false)] {
-        bed.spec.way_back = method;
+    for (method, advised) in
+        [(BackupMethod::Dump, true), (BackupMethod::Auto, false), (BackupMethod::Copy, false)]
+    {
+        bed.spec.backup_method = method;
         assert_eq!(advises(&bed).await, advised);
     }
 }
@@ -60,10 +62,10 @@ async fn check_advises_it_only_where_a_large_database_is_dumped() {
 /// A rollout whose migration has failed, and that goes back. With its backup.
 async fn going_back(bed: &Bed, executor: &Postgres) -> (Rollout, BackupSet) {
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(executor, "n1", Do::Backup, token(12)).await;
     rollout.step(executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", "delete from record where id > 300; drop view recent");
     rollout.step(executor, "n1", Do::Close, token(20)).await;
@@ -79,7 +81,7 @@ fn number(bed: &Bed, database: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_renames_the_copy_wherever_its_attempts_are_cut_off() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     bed.server
         .sql("postgres", "alter database appdb connection limit 70; comment on database appdb is 'ours'");
     let (before, outside, executor) = (bed.server.sql("appdb", CONTENT), frame(&bed), bed.adapter("n1"));
@@ -108,7 +110,7 @@ async fn a_rollback_renames_the_copy_wherever_its_attempts_are_cut_off() {
 async fn a_copy_that_was_written_is_refused_before_and_after_it_is_renamed() {
     for is_renamed in [false, true] {
         let mut bed = Bed::new();
-        bed.spec.way_back = WayBack::Copy;
+        bed.spec.backup_method = BackupMethod::Copy;
         let executor = bed.adapter("n1");
         let (mut rollout, _) = going_back(&bed, &executor).await;
         if is_renamed {

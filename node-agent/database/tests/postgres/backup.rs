@@ -88,7 +88,7 @@ async fn what_the_server_counts_and_nobody_wrote_voids_no_backup() {
     bed.server.sql("appdb", "reindex table record");
     bed.server.sql("appdb", "refresh materialized view kept");
     bed.server.sql("appdb", "vacuum full record");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     // Whatever a restore would not give back is noticed all the same.
     for written in ["comment on table record is 'x'", "update record set body = 'x' where id = 1"] {
         bed.server.sql("appdb", written);

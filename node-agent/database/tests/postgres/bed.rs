@@ -1,7 +1,7 @@
 //! A small application database on a server of its own, and works to give an adapter.
 
 pub use crate::steps::*;
-use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef};
+use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Engine, Infrastructure, LockoutMethod, SecretRef};
 use lockkeeper_database::{Means, Programs, engines::postgres::Postgres};
 pub use lockkeeper_kit::postgres::{Server, bin, give_away, major};
 use std::{path::Path, sync::Arc, time::Duration};
@@ -134,7 +134,7 @@ pub fn spec_for(port: u16, home: &Path) -> DatabaseSpec {
             password: SecretRef("lockkeeper-secret".into()),
         }),
         tls: None,
-        door: Door::Login,
+        lockout: LockoutMethod::Login,
         owner: String::new(),
         infrastructure: vec![Infrastructure {
             login: "postgres".into(),
@@ -144,7 +144,7 @@ pub fn spec_for(port: u16, home: &Path) -> DatabaseSpec {
         access: Default::default(),
         backups: home.join("backups").to_string_lossy().into_owned(),
         executors: Vec::new(),
-        way_back: lockkeeper_core::cluster::WayBack::Dump,
+        backup_method: lockkeeper_core::cluster::BackupMethod::Dump,
         jobs: None,
         trial_server: None,
         accept_differences: Vec::new(),

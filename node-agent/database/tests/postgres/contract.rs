@@ -2,7 +2,7 @@
 
 use super::{
     bed::{Bed, bin},
-    strangers::Session,
+    unknown_clients::Session,
 };
 use std::{collections::BTreeMap, process::Command};
 
@@ -86,7 +86,7 @@ impl Bed {
 
     /// The server copies its backups. Before version 15 that takes a log that nobody can replay.
     pub fn back_up_by_copy(&mut self) {
-        self.spec.way_back = lockkeeper_core::cluster::WayBack::Copy;
+        self.spec.backup_method = lockkeeper_core::cluster::BackupMethod::Copy;
         if super::bed::major() < 15 {
             self.admin("alter system set wal_level = minimal");
             self.admin("alter system set max_wal_senders = 0");

@@ -1,7 +1,7 @@
 //! Sets that the server keeps: its own copy of the database's files leads back as a dump does, as often as it is needed.
 
 use super::bed::*;
-use lockkeeper_core::{cluster::WayBack, ids::RolloutId};
+use lockkeeper_core::{cluster::BackupMethod, ids::RolloutId};
 use lockkeeper_database::{
     DatabaseAdapter, FailedDatabase, backup::set::BackupSet, engines::postgres::Postgres,
 };
@@ -31,7 +31,7 @@ pub fn frame(bed: &Bed) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     bed.server.sql(
         "postgres",
         "alter database appdb connection limit 70; comment on database appdb is 'the application'",
@@ -48,7 +48,7 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
     });
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let set = PathBuf::from(&done.outputs["backup.main.set"]);
     assert!(!monitor.wait().unwrap().success());
@@ -63,7 +63,7 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
             .status
             .success()
     );
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let harm = "update metadata set value = '24' where name = 'schema_version'; delete from record where id > 300; drop view recent";
     bed.server.sql("appdb", harm);
@@ -72,7 +72,7 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
 
     for (round, failed) in [(30, "appdb_failed_set-7"), (40, "appdb_failed_set-7,appdb_failed_set-7_2")] {
         rollout.step(&executor, "n1", Do::Quiet, token(round + 1)).await;
-        rollout.step(&executor, "n1", Do::Shut, token(round + 2)).await;
+        rollout.step(&executor, "n1", Do::LockOut, token(round + 2)).await;
         let done = rollout.step(&executor, "n1", Do::Restore, token(round + 3)).await;
         assert!(done.evidence.contains("as verified"), "{}", done.evidence);
         assert_eq!(bed.server.sql("appdb", CONTENT), before);
@@ -116,7 +116,7 @@ async fn a_copy_that_was_changed_is_refused() {
         "select lo_from_bytea(0, 'a file')",
     ] {
         let mut bed = Bed::new();
-        bed.spec.way_back = WayBack::Copy;
+        bed.spec.backup_method = BackupMethod::Copy;
         let executor = bed.adapter("n1");
         let (rollout, copy) = backed_up(&bed, &executor).await;
         bed.server.sql(copy, harm);
@@ -129,9 +129,9 @@ async fn a_copy_that_was_changed_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_is_restored_with_sequences_ahead_but_not_behind() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     let (executor, mut rollout, copy) = (bed.adapter("n1"), Rollout::new("c-1"), "lk_copy_main_1_12");
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     bed.server.sql("postgres", &format!("alter database {copy} allow_connections true"));
@@ -153,7 +153,7 @@ async fn a_copy_is_restored_with_sequences_ahead_but_not_behind() {
 async fn a_vacuum_between_the_copy_and_its_proof_changes_nothing() {
     for in_copy in [false, true] {
         let mut bed = Bed::new();
-        bed.spec.way_back = WayBack::Copy;
+        bed.spec.backup_method = BackupMethod::Copy;
         bed.server.sql(
             "appdb",
             "create table emptied with (autovacuum_enabled = off) as select generate_series(1, 5000) n; delete from emptied",

@@ -9,18 +9,18 @@ async fn a_crash_inside_shutting_goes_on_with_what_was_captured() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     let captured = rollout.captured.clone();
     // Another executor tries again under a higher token: what was taken before is not forgotten.
     let mut next = Rollout::new("c-1");
-    next.step(&bed.adapter("n3"), "n3", Do::Shut, token(17)).await;
+    next.step(&bed.adapter("n3"), "n3", Do::LockOut, token(17)).await;
     assert_eq!(next.captured, captured);
     let opened = next.step(&executor, "n1", Do::Open, token(19)).await;
     assert_eq!(opened.read_back, captured);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn undo_before_the_door_was_shut_finds_nothing_to_give_back() {
+async fn undo_before_the_lockout_finds_nothing_to_give_back() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
@@ -47,36 +47,39 @@ async fn what_an_operator_disabled_stays_disabled() {
     bed.server.sql("postgres", "alter role reporting nologin");
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     rollout.step(&executor, "n1", Do::Open, token(15)).await;
     assert_eq!(bed.logins(), "app,lockkeeper,postgres");
 }
 
 /// Two databases of one server are shut at the same time, and the same logins enter both. Each door opens for itself.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_databases_that_share_logins_have_two_doors() {
+async fn two_databases_that_share_logins_have_two_lockouts() {
     let bed = Bed::new();
     bed.server.sql("postgres", "create database other owner appowner");
     let mut other = bed.spec.clone();
     other.name = "other".into();
-    let doors = [bed.adapter("n1"), bed.adapter_for("n2", other)];
+    let executors = [bed.adapter("n1"), bed.adapter_for("n2", other)];
     let before = bed.logins();
     let mut rollouts = [Rollout::new("c-1"), Rollout::new("c-1")];
-    let works = [rollouts[0].work("n1", Do::Shut, token(14)), rollouts[1].work("n2", Do::Shut, token(15))];
+    let works =
+        [rollouts[0].work("n1", Do::LockOut, token(14)), rollouts[1].work("n2", Do::LockOut, token(15))];
     // Both look before either acts.
     for at in 0..2 {
-        let Precheck::Ready { captured } = doors[at].precheck(&works[at]).await else { panic!("not ready") };
+        let Precheck::Ready { captured } = executors[at].precheck(&works[at]).await else {
+            panic!("not ready")
+        };
         assert_eq!(captured, TAKEN);
         rollouts[at].captured = Some(captured);
     }
-    let (one, two) = tokio::join!(doors[0].perform(&works[0]), doors[1].perform(&works[1]));
+    let (one, two) = tokio::join!(executors[0].perform(&works[0]), executors[1].perform(&works[1]));
     one.and(two).unwrap();
     for at in 0..2 {
-        assert!(matches!(doors[at].postcheck(&works[at]).await, Postcheck::Proven(_)));
+        assert!(matches!(executors[at].postcheck(&works[at]).await, Postcheck::Proven(_)));
     }
     for (at, can) in [(1, false), (0, true)] {
         assert!(!bed.can_enter("app"));
-        let opened = rollouts[at].step(&doors[at], "n3", Do::Open, token(20 + at as u64)).await;
+        let opened = rollouts[at].step(&executors[at], "n3", Do::Open, token(20 + at as u64)).await;
         assert_eq!(opened.read_back, rollouts[at].captured);
         assert_eq!(bed.can_enter("app"), can, "the other database's door is not this one's");
     }

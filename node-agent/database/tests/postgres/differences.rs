@@ -1,6 +1,6 @@
 //! A server that writes into every copy what the live database has not, as a new minor release may.
 
-use super::{bed::*, damage::Planting, schemas::night, versions::blocked};
+use super::{bed::*, damage::Planting, schemas::restored_rollout, versions::blocked};
 use lockkeeper_database::{Copied, DatabaseAdapter};
 
 /// An option under the server's own prefix on every column, with another value in each copy.
@@ -35,7 +35,7 @@ async fn all_the_way(bed: &Bed, planted: &'static str) -> [String; 2] {
     let copier = executor.copier().unwrap();
     assert!(matches!(copier.copy(None, &|_| {}).await.unwrap(), Copied::Ready(_)));
     copier.clean().await.unwrap();
-    night(bed, adapter).await
+    restored_rollout(bed, adapter).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! A trial and a night's restore end before the server's disk is full. A trial knows which disks it cannot see.
 
 use super::bed::*;
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 use lockkeeper_database::{DatabaseAdapter as _, engines::postgres::Postgres};
 use std::{path::PathBuf, process::Command, time::Duration};
 
@@ -139,10 +139,10 @@ async fn the_test_of_a_backup_ends_before_the_log_finds_no_room_and_passes_once_
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_own_copy_is_not_put_back_where_it_has_no_room() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     bed.server.sql("appdb", BULK);
     let (adapter, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
-    for (act, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (act, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&adapter, "n1", act, token(index)).await;
     }
     // The live database is small now, so only the copy's own size tells.

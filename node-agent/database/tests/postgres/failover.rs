@@ -37,19 +37,19 @@ impl Pair {
 
 async fn open_grant(pair: &Pair) -> Rollout {
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&pair.adapter("n1"), "n1", Do::Shut, token(14)).await;
-    rollout.step(&pair.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&pair.adapter("n1"), "n1", Do::LockOut, token(14)).await;
+    rollout.step(&pair.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&pair.adapter("n1"), "n1", Do::Admit, token(20)).await;
     rollout
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_door_is_read_back_on_the_standby() {
+async fn the_lockout_is_read_back_on_the_standby() {
     let pair = Pair::new();
     let executor = pair.adapter("n1");
     pair.standby.sql("postgres", "select pg_wal_replay_pause()");
     let rollout = Rollout::new("c-1");
-    let work = rollout.work("n1", Do::Shut, token(14));
+    let work = rollout.work("n1", Do::LockOut, token(14));
     executor.perform(&work).await.unwrap();
     let Postcheck::NotYet(why) = executor.postcheck(&work).await else { panic!("the standby was not asked") };
     assert!(why.contains("not yet replayed") && why.contains(&pair.standby.port.to_string()), "{why}");
@@ -59,7 +59,7 @@ async fn the_door_is_read_back_on_the_standby() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fail_over_in_the_middle_of_a_grant_shuts_the_holder_out_and_halts() {
+async fn a_fail_over_in_the_middle_of_a_grant_locks_the_migration_out_and_halts() {
     let pair = Pair::new();
     let executor = pair.adapter("n1");
     let mut rollout = open_grant(&pair).await;
@@ -110,7 +110,7 @@ async fn a_fail_over_in_the_middle_of_a_grant_shuts_the_holder_out_and_halts() {
 
 /// A standby that cannot be seen may have become a primary for others: the holder is out here, and nothing more is claimed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_standby_does_not_keep_the_holder_in_and_is_waited_for() {
+async fn a_silent_standby_does_not_keep_the_migrating_node_in_and_is_waited_for() {
     let pair = Pair::new();
     let executor = pair.adapter("n1");
     let rollout = open_grant(&pair).await;
@@ -135,7 +135,7 @@ async fn a_silent_standby_does_not_keep_the_holder_in_and_is_waited_for() {
 async fn a_promoted_copy_that_was_never_declared_is_a_twin() {
     let pair = Pair::new();
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&pair.bed.adapter("n1"), "n1", Do::Shut, token(14)).await;
+    rollout.step(&pair.bed.adapter("n1"), "n1", Do::LockOut, token(14)).await;
     pair.replayed();
     pair.standby.promote();
     let mut spec = pair.bed.spec.clone();

@@ -16,8 +16,8 @@ struct Tool {
 }
 
 impl Tool {
-    async fn start(bed: &Bed, holder: &dyn DatabaseAdapter, work: &lockkeeper_agent::host::Work) -> Self {
-        let values = holder.holder_values(work).await.unwrap();
+    async fn start(bed: &Bed, migrator: &dyn DatabaseAdapter, work: &lockkeeper_agent::host::Work) -> Self {
+        let values = migrator.migration_values(work).await.unwrap();
         let value = |key: &str| values[&format!("credential.{key}")].expose_secret().to_owned();
         let child = bed
             .server
@@ -55,12 +55,12 @@ impl Drop for Tool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_frozen_holder_thawed_after_the_close_writes_nothing() {
+async fn a_frozen_migrating_node_thawed_after_the_close_writes_nothing() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = open_grant(&bed, 20).await;
-    let work = rollout.work("n2", Do::Mint, token(20));
-    let mut tool = Tool::start(&bed, &holder, &work).await;
+    let work = rollout.work("n2", Do::CreateLogin, token(20));
+    let mut tool = Tool::start(&bed, &migrator, &work).await;
     tool.tell("create table committed (n int);");
     tool.tell(
         "begin; create table half (n int); update metadata set value = '25' where name = 'schema_version';",
@@ -74,7 +74,7 @@ async fn a_frozen_holder_thawed_after_the_close_writes_nothing() {
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     // Another holder works before the first one wakes up.
     let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
+    next.step(&bed.adapter("n3"), "n3", Do::CreateLogin, token(40)).await;
     next.step(&executor, "n1", Do::Admit, token(40)).await;
     tool.signal(Signal::CONT);
     tool.ends();
@@ -86,11 +86,12 @@ async fn a_frozen_holder_thawed_after_the_close_writes_nothing() {
 
 /// The owner may drop or rename its database from any other; so must a member of it, until it is out.
 #[tokio::test(flavor = "multi_thread")]
-async fn sessions_of_the_holder_end_in_every_database() {
+async fn sessions_of_the_migration_end_in_every_database() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = open_grant(&bed, 20).await;
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let mut elsewhere = bed
         .server
         .psql("lk_main_1_20", "postgres")
@@ -107,11 +108,11 @@ async fn sessions_of_the_holder_end_in_every_database() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_holder_acts_as_the_owner_and_cannot_open_the_door() {
+async fn the_migration_acts_as_the_owner_and_cannot_unlock() {
     let bed = Bed::new();
     let rollout = open_grant(&bed, 20).await;
-    let holder = bed.adapter("n2");
-    let values = holder.holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let migrator = bed.adapter("n2");
+    let values = migrator.migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let password = values["credential.password"].expose_secret().to_owned();
     let tries = |sql: &str| {
         bed.server
@@ -127,14 +128,14 @@ async fn the_holder_acts_as_the_owner_and_cannot_open_the_door() {
     {
         assert!(!tries(forbidden).status.success(), "{forbidden}");
     }
-    let ledger = bed
+    let fencing_table = bed
         .server
         .psql("lk_main_1_20", "lockkeeper")
         .env("PGPASSWORD", &password)
         .args(["-c", "select 1"])
         .output()
         .unwrap();
-    assert!(!ledger.status.success(), "the holder may not enter the ledger");
+    assert!(!fencing_table.status.success(), "the holder may not enter the ledger");
     // The secret is nowhere but on the holder's host: the ledger and the server's log have the verifier at most.
     let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
     assert!(!log.contains(&password));
@@ -172,8 +173,8 @@ async fn an_owner_who_may_create_roles_is_refused() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     bed.server.sql("postgres", "alter role appowner createrole");
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5214");
 }

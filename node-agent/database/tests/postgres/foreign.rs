@@ -85,10 +85,10 @@ async fn nothing_is_seen_where_nothing_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn alfrescos_marker_with_and_without_its_holder() {
+async fn alfrescos_marker_with_and_without_its_owner() {
     let bed = Bed::new();
     let make = "set role appowner; create table alf_bootstrap_lock (charval char(1) not null)";
-    let holder = Session::run(&bed, "app", "127.0.0.1", make);
+    let owner = Session::run(&bed, "app", "127.0.0.1", make);
     // Between two statements nothing tells it from another session of the application.
     let lock = bed.one().await;
     assert_eq!(
@@ -98,12 +98,12 @@ async fn alfrescos_marker_with_and_without_its_holder() {
     assert!(lock.proof.contains("program \"migrator\", login app"), "{}", lock.proof);
     assert!(lock.blocks() && lock.sql[0].starts_with("SELECT pid"));
     bed.server.sql("appdb", &lock.sql[0]);
-    bed.end(holder);
+    bed.end(owner);
     let works = "set role appowner; begin; alter table record add column more int";
-    let holder = Session::run(&bed, "app", "127.0.0.1", works);
+    let owner = Session::run(&bed, "app", "127.0.0.1", works);
     let lock = bed.one().await;
     assert_eq!(lock.life, Life::Alive, "{}", lock.proof);
-    bed.end(holder);
+    bed.end(owner);
     let lock = bed.one().await;
     assert_eq!(
         (lock.life, lock.sql.as_slice()),
@@ -125,17 +125,17 @@ async fn liquibases_lock_in_both_cases_of_its_name() {
         let take = format!(
             "set role appowner; insert into {name} values (1, true, localtimestamp, 'web1 (127.0.0.1)')"
         );
-        let holder = Session::run(&bed, "app", "127.0.0.1", &take);
+        let owner = Session::run(&bed, "app", "127.0.0.1", &take);
         let lock = bed.one().await;
         assert_eq!(
-            (lock.tool, lock.life, lock.holder.as_str()),
+            (lock.tool, lock.life, lock.held_by.as_str()),
             (Tool::Liquibase, Life::Alive, "web1 (127.0.0.1)")
         );
         assert!(lock.since.starts_with("20"), "{}", lock.since);
         // What ends it by force, as it is told, ends this one and no other.
         assert_eq!(lock.sql.len(), 2, "{:?}", lock.sql);
         assert_eq!(bed.server.sql("appdb", &lock.sql[1]), "t");
-        bed.end(holder);
+        bed.end(owner);
         let lock = bed.one().await;
         assert_eq!(lock.life, Life::Dead, "{}", lock.proof);
         // Somebody from elsewhere is there: it may be the same one by another way.
@@ -160,10 +160,10 @@ async fn flyways_lock_and_its_failed_migrations() {
              script varchar(1000), checksum int, installed_by varchar(100), installed_on timestamp default now(), execution_time int, success boolean);
          insert into flyway_schema_history values (1, '1', 'base', 'SQL', 'V1.sql', 7, 'app', now(), 1, true)",
     );
-    let holder = Session::run(&bed, "app", "127.0.0.1", "select pg_advisory_lock(77431708279161 - 12345)");
+    let owner = Session::run(&bed, "app", "127.0.0.1", "select pg_advisory_lock(77431708279161 - 12345)");
     let lock = bed.one().await;
-    assert_eq!((lock.tool, lock.life, lock.holder.as_str()), (Tool::Flyway, Life::Alive, "app@127.0.0.1"));
-    bed.end(holder);
+    assert_eq!((lock.tool, lock.life, lock.held_by.as_str()), (Tool::Flyway, Life::Alive, "app@127.0.0.1"));
+    bed.end(owner);
     assert_eq!(bed.seen().await.locks, []);
     bed.server.sql("appdb", "insert into flyway_schema_history values (2, '2', 'more', 'SQL', 'V2.sql', 8, 'app', now(), 1, false)");
     // An application that serves does not hide that nobody migrates.
@@ -183,11 +183,11 @@ async fn golang_migrates_dirty_flag_and_its_advisory_lock() {
     let bed = Bed::new();
     bed.server.sql("appdb", "create table schema_migrations (version bigint primary key, dirty boolean not null); insert into schema_migrations values (7, true)");
     // The number that golang-migrate 4 takes for the table public.schema_migrations of appdb.
-    let holder = Session::run(&bed, "app", "127.0.0.1", "select pg_advisory_lock(4014298803)");
+    let owner = Session::run(&bed, "app", "127.0.0.1", "select pg_advisory_lock(4014298803)");
     let lock = bed.one().await;
     assert_eq!((lock.tool, lock.life), (Tool::GolangMigrate, Life::Alive));
     assert!(lock.lock.contains("dirty at version 7"), "{}", lock.lock);
-    bed.end(holder);
+    bed.end(owner);
     let lock = bed.one().await;
     assert_eq!(lock.life, Life::Dead);
     bed.undo(&lock).await;
@@ -196,7 +196,7 @@ async fn golang_migrates_dirty_flag_and_its_advisory_lock() {
 #[tokio::test(flavor = "multi_thread")]
 async fn advisory_locks_say_who_holds_them_and_who_waits() {
     let bed = Bed::new();
-    let holder =
+    let owner =
         Session::run(&bed, "app", "127.0.0.1", "select pg_advisory_lock(4711), pg_advisory_lock(-1, 2)");
     let mut waiter = bed
         .server
@@ -223,7 +223,7 @@ async fn advisory_locks_say_who_holds_them_and_who_waits() {
     // The server would not notice that its client is gone before it has the lock.
     let end = "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'reporting'";
     wait_for("the waiter to leave", || bed.server.sql("postgres", end) == "0");
-    bed.end(holder);
+    bed.end(owner);
     bed.server.sql("appdb", "begin; select pg_advisory_xact_lock(72707369); prepare transaction 'left'");
     let lock = bed.one().await;
     assert_eq!((lock.tool, lock.life, lock.blocks()), (Tool::Prisma, Life::Unknown, true));
@@ -248,7 +248,7 @@ async fn strange_tables_and_narrow_rights_are_told_and_break_nothing() {
     assert_eq!(tools, [(Tool::Flyway, Life::Dead), (Tool::GolangMigrate, Life::Dead)], "{seen:?}");
     assert_eq!(seen.unread.len(), 2, "{seen:?}");
     // Somebody holds a table so that it cannot be read: told, and waited for a second at most.
-    let holder = Session::run(
+    let owner = Session::run(
         &bed,
         "postgres",
         text_of(bed.server.sockets()),
@@ -261,7 +261,7 @@ async fn strange_tables_and_narrow_rights_are_told_and_break_nothing() {
         "{locked:?}"
     );
     assert!(begun.elapsed() < std::time::Duration::from_secs(10));
-    bed.end(holder);
+    bed.end(owner);
     // A login that sees neither rows nor sessions.
     bed.server.sql("postgres", "create role weak login password 'weak-secret'; grant connect on database appdb to weak; grant execute on function pg_control_system() to weak");
     let mut spec = bed.spec.clone();

@@ -34,13 +34,13 @@ async fn a_dump_by_several_jobs_leads_back() {
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     assert!(rows(Path::new(&done.outputs["backup.main.set"])).is_file());
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", "delete from record where id > 300; select lo_unlink(4711)");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     rollout.grants.clear();
-    for (step, index) in [(Do::Quiet, 31), (Do::Shut, 32), (Do::Restore, 33), (Do::Open, 34)] {
+    for (step, index) in [(Do::Quiet, 31), (Do::LockOut, 32), (Do::Restore, 33), (Do::Open, 34)] {
         rollout.step(&executor, "n1", step, token(index)).await;
     }
     assert_eq!(bed.server.sql("appdb", CONTENT), before);

@@ -17,7 +17,7 @@ pub async fn granted() -> (Bed, Rollout) {
     for (what, value) in [("query", SCHEMA), ("before", "23"), ("after", "26")] {
         rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
     }
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     grant(&bed, &mut rollout, 20).await;
@@ -26,13 +26,14 @@ pub async fn granted() -> (Bed, Rollout) {
 
 async fn grant(bed: &Bed, rollout: &mut Rollout, index: u64) {
     *rollout = std::mem::replace(rollout, Rollout::new("c-1")).granted("n2", token(index));
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(index)).await;
     rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(index)).await;
 }
 
 /// What a vendor's tool says to the server before it ends with a failure.
 async fn tool(bed: &Bed, rollout: &Rollout, index: u64, sql: &str) {
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(index))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(index))).await.unwrap();
     let user = values["credential.user"].expose_secret().to_owned();
     let mut psql = bed.server.psql(&user, "appdb");
     psql.env("PGPASSWORD", values["credential.password"].expose_secret()).args([
@@ -71,8 +72,8 @@ async fn who_wrote_nothing_that_stayed_left_the_database_untouched() {
             grant(&bed, &mut rollout, index).await;
         }
         tool(&bed, &rollout, index, sql).await;
-        let (judged, evidence) = closed(&bed, &mut rollout, index).await;
-        assert_eq!(judged, "23", "{sql}: {evidence}");
+        let (verdict, evidence) = closed(&bed, &mut rollout, index).await;
+        assert_eq!(verdict, "23", "{sql}: {evidence}");
         assert!(evidence.contains(why), "{sql}: {evidence}");
     }
 }
@@ -81,8 +82,11 @@ async fn who_wrote_nothing_that_stayed_left_the_database_untouched() {
 async fn a_first_step_that_was_committed_is_seen_and_the_set_brings_the_old_rows_back() {
     let (bed, mut rollout) = granted().await;
     tool(&bed, &rollout, 20, "update prices set amount = amount * 100").await;
-    let (judged, _) = closed(&bed, &mut rollout, 20).await;
-    assert!(judged.starts_with("23 as before, but its content differs from the verified backup"), "{judged}");
+    let (verdict, _) = closed(&bed, &mut rollout, 20).await;
+    assert!(
+        verdict.starts_with("23 as before, but its content differs from the verified backup"),
+        "{verdict}"
+    );
     // A second grant that does nothing does not make it untouched.
     grant(&bed, &mut rollout, 25).await;
     assert_ne!(closed(&bed, &mut rollout, 25).await.0, "23");
@@ -91,8 +95,8 @@ async fn a_first_step_that_was_committed_is_seen_and_the_set_brings_the_old_rows
     assert_eq!(bed.server.sql("appdb", "select amount from prices"), "500");
     // From here on the restored database is what counts.
     grant(&bed, &mut rollout, 40).await;
-    let (judged, evidence) = closed(&bed, &mut rollout, 40).await;
-    assert_eq!(judged, "23");
+    let (verdict, evidence) = closed(&bed, &mut rollout, 40).await;
+    assert_eq!(verdict, "23");
     assert!(evidence.contains("nothing was written"), "{evidence}");
 }
 
@@ -123,8 +127,8 @@ async fn changes_that_no_row_counter_shows_are_seen() {
             grant(&bed, &mut rollout, index).await;
         }
         tool(&bed, &rollout, index, sql).await;
-        let (judged, evidence) = closed(&bed, &mut rollout, index).await;
-        assert!(judged.contains("differs from the verified backup"), "{sql}: {judged}, {evidence}");
+        let (verdict, evidence) = closed(&bed, &mut rollout, index).await;
+        assert!(verdict.contains("differs from the verified backup"), "{sql}: {verdict}, {evidence}");
         bed.server.sql("appdb", &format!("set role appowner; {undo}"));
     }
 }
@@ -138,8 +142,8 @@ async fn counters_that_began_anew_prove_nothing() {
     assert!(closed(&bed, &mut rollout, 20).await.0.contains("differs from"));
     bed.server.sql("appdb", "update prices set amount = 500");
     grant(&bed, &mut rollout, 21).await;
-    let (judged, evidence) = closed(&bed, &mut rollout, 21).await;
-    assert_eq!(judged, "23");
+    let (verdict, evidence) = closed(&bed, &mut rollout, 21).await;
+    assert_eq!(verdict, "23");
     assert!(evidence.contains("equals the verified backup"), "{evidence}");
 }
 

@@ -25,7 +25,7 @@ async fn a_timer_cannot_make_the_backup_stale_and_is_named() {
     wait_for("its session's end", || {
         bed.server.sql("postgres", "select count(*) from pg_stat_activity where usename = 'app'") == "0"
     });
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let over = Arc::new(AtomicBool::new(false));
     let stop = over.clone();
     let timer = std::thread::spawn(move || {
@@ -53,7 +53,7 @@ async fn a_timer_cannot_make_the_backup_stale_and_is_named() {
 async fn a_rollback_tells_its_loss_by_table_and_leaves_planner_statistics() {
     let bed = Bed::new();
     let (executor, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1").granted("n2", token(20)));
-    for (what, index) in [(Do::Shut, 8), (Do::Backup, 9), (Do::Prove, 10)] {
+    for (what, index) in [(Do::LockOut, 8), (Do::Backup, 9), (Do::Prove, 10)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     rollout.admitted(&executor, &bed.adapter("n2")).await;
@@ -66,7 +66,7 @@ async fn a_rollback_tells_its_loss_by_table_and_leaves_planner_statistics() {
     });
     let lost = lockkeeper_database::DatabaseAdapter::written_rows(&executor, &rollout.inputs).await.unwrap();
     assert_eq!((lost.rows, lost.tables), (Some(7), [("public.record".to_owned(), 7)].into()));
-    assert_eq!(rollout.step(&executor, "n1", Do::Shut, token(40)).await.outputs["loss.main"], "7");
+    assert_eq!(rollout.step(&executor, "n1", Do::LockOut, token(40)).await.outputs["loss.main"], "7");
     rollout.step(&executor, "n1", Do::Restore, token(41)).await;
     // Autovacuum never analyzes a partitioned table.
     assert_eq!(bed.server.sql("appdb", "select count(*) from pg_stats where tablename = 'part'"), "2");
@@ -80,8 +80,8 @@ async fn the_session_that_blocks_a_migration_is_named() {
         host: String::new(),
         program: String::new(),
     });
-    let (holder, mut rollout) = (bed.adapter("n2"), Rollout::new("c-1").granted("n2", token(20)));
-    let [login, password] = rollout.admitted(&bed.adapter("n1"), &holder).await;
+    let (migrator, mut rollout) = (bed.adapter("n2"), Rollout::new("c-1").granted("n2", token(20)));
+    let [login, password] = rollout.admitted(&bed.adapter("n1"), &migrator).await;
     let mut monitor = bed.server.psql("reporting", "appdb");
     let mut monitor =
         monitor.args(["-c", "select pg_sleep(600) from record"]).stderr(Stdio::null()).spawn().unwrap();
@@ -91,7 +91,7 @@ async fn the_session_that_blocks_a_migration_is_named() {
     });
     let mut migration = bed.server.psql(&login, "appdb");
     migration.env("PGPASSWORD", password).args(["-c", "alter table record add more int"]);
-    crate::lock_wait::is_named_and_ended_as_advised(&rollout, &holder, &mut migration, |sql| {
+    crate::lock_wait::is_named_and_ended_as_advised(&rollout, &migrator, &mut migration, |sql| {
         bed.server.sql("postgres", sql)
     })
     .await;
@@ -106,7 +106,7 @@ async fn a_slow_login_that_passed_its_check_before_the_lockout_is_ended() {
     let mut late = psql.args(["-c", "select pg_sleep(20); delete from record"]).spawn().unwrap();
     let logging_in = "select count(*) from pg_locks where classid = 'pg_database'::regclass";
     wait_for("its login", || bed.server.sql("postgres", logging_in) == "1");
-    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::Shut, token(11)).await;
+    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::LockOut, token(11)).await;
     assert!(!late.wait().unwrap().success());
     assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "500");
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 /// Shuts the door and opens it, which notes where the counters stand.
 async fn reopened(bed: &Bed, rollout: &mut Rollout, index: u64) {
     let executor = bed.adapter("n1");
-    rollout.step(&executor, "n1", Do::Shut, token(index)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(index)).await;
     rollout.step(&executor, "n1", Do::Open, token(index + 1)).await;
 }
 

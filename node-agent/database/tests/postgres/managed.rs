@@ -89,10 +89,10 @@ async fn the_providers_session_and_grants_stop_neither_migration_nor_restore() {
     let site = Site::new(Service::Azure, Provider::Azure);
     let visit = site.model.visit("appdb");
     let (executor, mut rollout) = (site.adapter("n1"), Rollout::new("c-1").granted("n2", token(20)));
-    for (step, at) in [(Do::Quiet, 10), (Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (step, at) in [(Do::Quiet, 10), (Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", step, token(at)).await;
     }
-    rollout.step(&site.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&site.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     executor.watch(&rollout.work("n1", Do::Admit, token(20))).await.unwrap();
     site.model.sql("lk_main_1_20", "appdb", "update metadata set value = '26'");

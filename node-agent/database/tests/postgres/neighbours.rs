@@ -94,15 +94,15 @@ async fn an_application_of_another_database_loses_no_request() {
     );
     let before = (bed.logins(), bed.privileges());
     let neighbour = Neighbour::start(&bed);
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Quiet, 10), (Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::Quiet, 10), (Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     assert_eq!(rollout.captured.as_deref(), Some(TAKEN));
     assert!(!bed.can_enter("app"));
     neighbour.goes_on();
-    rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
     for (what, index) in [(Do::Admit, 20), (Do::Close, 20), (Do::Restore, 25), (Do::Open, 30)] {
         rollout.step(&executor, "n1", what, token(index)).await;
         neighbour.goes_on();
@@ -117,11 +117,11 @@ async fn an_application_of_another_database_loses_no_request() {
 
 /// The application's login gets in elsewhere, and by its rights as the owner it could do this from there.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_owner_cannot_drop_its_database_while_the_door_is_shut() {
+async fn the_owner_cannot_drop_its_database_during_the_lockout() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     let drop = |database: &str| {
         let mut psql = bed.server.psql("app", "postgres");
         psql.args(["-c", &format!("drop database \"{database}\"")]).output().unwrap()
@@ -138,7 +138,7 @@ async fn nobody_gets_to_read_what_he_could_not_before() {
     let bed = Bed::new();
     bed.server.sql("postgres", "create role maker login createdb password 'maker-secret'");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(14)).await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::LockOut, token(14)).await;
     let copied =
         bed.server.psql("maker", "postgres").args(["-c", "create database mine template appdb"]).output();
     assert!(!copied.unwrap().status.success());

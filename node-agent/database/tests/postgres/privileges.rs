@@ -38,12 +38,12 @@ async fn privileges_of_every_kind_come_back() {
         bed.server.sql("postgres", statements);
         let before = (bed.privileges(), inside(&bed, &logins));
         let mut rollout = Rollout::new("c-1").granted("n2", token(at + 5));
-        rollout.step(&executor, "n1", Do::Shut, token(at)).await;
+        rollout.step(&executor, "n1", Do::LockOut, token(at)).await;
         assert_eq!(inside(&bed, &logins), Vec::<String>::new(), "{statements}");
-        rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(at + 5)).await;
+        rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(at + 5)).await;
         rollout.step(&executor, "n1", Do::Admit, token(at + 5)).await;
-        let work = rollout.work("n2", Do::Mint, token(at + 5));
-        bed.adapter("n2").holder_values(&work).await.unwrap();
+        let work = rollout.work("n2", Do::CreateLogin, token(at + 5));
+        bed.adapter("n2").migration_values(&work).await.unwrap();
         rollout.step(&executor, "n1", Do::Close, token(at + 5)).await;
         let opened = rollout.step(&executor, "n1", Do::Open, token(at + 9)).await;
         assert_eq!(opened.read_back, rollout.captured, "{statements}");
@@ -66,13 +66,13 @@ async fn however_many_may_connect_the_log_gets_a_short_text() {
     let before = bed.privileges();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert!(rollout.captured.as_ref().unwrap().len() < 100, "{:?}", rollout.captured);
     let may = "select count(*) from pg_roles where rolcanlogin and not rolsuper and has_database_privilege(oid, 'appdb', 'connect')";
     assert_eq!(bed.server.sql("postgres", may), "0");
     // The same rollout shuts again, and an undo that comes late finds what an earlier one gave back.
     let captured = rollout.captured.clone();
-    rollout.step(&executor, "n1", Do::Shut, token(15)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(15)).await;
     assert_eq!(rollout.captured, captured);
     for at in [16, 17] {
         let opened = rollout.step(&executor, "n1", Do::Open, token(at)).await;
@@ -83,23 +83,23 @@ async fn however_many_may_connect_the_log_gets_a_short_text() {
 
 /// A door as a build before this one shut it: logins are off, and the ledger and the log say so.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_door_that_an_older_build_shut_opens() {
+async fn a_lockout_by_an_older_build_is_lifted() {
     let bed = Bed::new();
     let (executor, before) = (bed.adapter("n1"), (bed.logins(), bed.privileges()));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     rollout.step(&executor, "n1", Do::Open, token(13)).await;
     let captured = r#"{"logins":["app","reporting"]}"#;
-    let shut = |index: u32| {
+    let lockout = |index: u32| {
         bed.server.sql("postgres", "alter role app nologin; alter role reporting nologin");
         let row = format!("update ledger_1.door set state = 'shut', idx = {index}, captured = '{captured}'");
         bed.server.sql("lockkeeper", &row);
     };
-    shut(14);
+    lockout(14);
     rollout.captured = Some(captured.to_owned());
     // The agents were replaced in the middle: a grant goes on behind it.
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::CreateLogin, token(20))).await;
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     assert!(!bed.can_enter("app"));
     let opened = rollout.step(&executor, "n1", Do::Open, token(30)).await;
@@ -107,8 +107,8 @@ async fn a_door_that_an_older_build_shut_opens() {
     assert_eq!((bed.logins(), bed.privileges()), before);
     assert!(bed.can_enter("app") && bed.can_enter("reporting"));
     // This build shuts it once more, as before a restore; the log keeps what was captured first.
-    shut(34);
-    let work = rollout.work("n1", Do::Shut, token(35));
+    lockout(34);
+    let work = rollout.work("n1", Do::LockOut, token(35));
     assert!(matches!(executor.precheck(&work).await, Precheck::Ready { .. }));
     executor.perform(&work).await.unwrap();
     assert!(matches!(executor.postcheck(&work).await, Postcheck::Proven(_)));
@@ -119,24 +119,24 @@ async fn a_door_that_an_older_build_shut_opens() {
 
 /// An upgrade's tool is the owner, and some grant privileges on the database; so do people.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_given_behind_a_shut_door_lets_nobody_in_and_is_not_lost() {
+async fn what_is_given_during_a_lockout_lets_nobody_in_and_is_not_lost() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     bed.server.sql(
         "postgres",
         "revoke connect on database appdb from public; grant connect on database appdb to app",
     );
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    let work = rollout.work("n2", Do::Mint, token(20));
+    let work = rollout.work("n2", Do::CreateLogin, token(20));
     let grant = "set role appowner; grant connect on database appdb to reporting, app";
     bed.server.sql("postgres", grant);
     assert!(bed.can_enter("app"));
     let inside = "select count(*) from pg_stat_activity where usename = 'app'";
     wait_for("it has left", || bed.server.sql("postgres", inside) == "0");
-    holder.watch(&work).await.unwrap();
+    migrator.watch(&work).await.unwrap();
     assert!(!bed.can_enter("app") && !bed.can_enter("reporting"));
     // The last moment before the grant is closed counts as well.
     bed.server.sql("postgres", grant);
@@ -149,7 +149,7 @@ async fn what_is_given_behind_a_shut_door_lets_nobody_in_and_is_not_lost() {
 
 /// A privilege reaches the members of a role: a declared tool whose members would come in with it is kept out, too.
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_follows_a_declared_login_through_the_door() {
+async fn nobody_follows_a_declared_login_through_the_lockout() {
     let bed = Bed::new();
     bed.server.sql("postgres", "create role friend login password 'friend-secret' in role reporting");
     let mut spec = bed.spec.clone();
@@ -160,7 +160,7 @@ async fn nobody_follows_a_declared_login_through_the_door() {
     });
     let executor = bed.adapter_for("n1", spec);
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     assert!(!bed.can_enter("friend") && !bed.can_enter("reporting"));
     rollout.step(&executor, "n1", Do::Open, token(15)).await;
     assert!(bed.can_enter("friend") && bed.can_enter("reporting"));
@@ -170,11 +170,11 @@ async fn nobody_follows_a_declared_login_through_the_door() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_log_gets_no_warning() {
     let bed = Bed::new();
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     rollout.step(&executor, "n1", Do::Quiet, token(12)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
     for (what, index) in [(Do::Admit, 20), (Do::Close, 20), (Do::Open, 30)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }

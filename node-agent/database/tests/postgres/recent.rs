@@ -1,7 +1,7 @@
 //! Steps that follow each other share their sessions, and nothing of one shows in the next.
 
 use super::{bed::*, copied::CONTENT};
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 use lockkeeper_database::{
     DatabaseAdapter, Means, engines::postgres::Postgres, shared::recent::RecentSessions,
 };
@@ -21,18 +21,18 @@ fn keeping(bed: &Bed, member: &str, fresh: Duration) -> Postgres {
 }
 
 /// Such an agent that has shut the door: there is a ledger.
-async fn with_door_shut(bed: &Bed, fresh: Duration) -> (Postgres, Rollout) {
+async fn with_lockout(bed: &Bed, fresh: Duration) -> (Postgres, Rollout) {
     let executor = keeping(bed, "n1", fresh);
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     (executor, rollout)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn steps_share_one_session_and_none_is_left_in_the_applications_database() {
     let bed = Bed::new();
-    let (executor, mut rollout) = with_door_shut(&bed, LONG).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    let (executor, mut rollout) = with_lockout(&bed, LONG).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     for step in [Do::Admit, Do::Close] {
         rollout.step(&executor, "n1", step, token(20)).await;
     }
@@ -46,18 +46,18 @@ async fn steps_share_one_session_and_none_is_left_in_the_applications_database()
 #[tokio::test(flavor = "multi_thread")]
 async fn one_session_looks_into_the_database_until_the_upgrader_is_let_in() {
     let bed = Bed::new();
-    let (executor, holder) = (keeping(&bed, "n1", LONG), keeping(&bed, "n2", LONG));
+    let (executor, migrator) = (keeping(&bed, "n1", LONG), keeping(&bed, "n2", LONG));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     wait_for("one session is left", || bed.server.sql("postgres", INSIDE).lines().count() == 1);
     let kept = bed.server.sql("postgres", INSIDE);
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     wait_for("it is the same", || bed.server.sql("postgres", INSIDE) == kept);
-    rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     wait_for("the upgrader would be alone", || bed.server.sql("postgres", INSIDE).is_empty());
-    holder.watch(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    migrator.watch(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     wait_for("it still would", || bed.server.sql("postgres", INSIDE).is_empty());
 }
 
@@ -77,11 +77,11 @@ async fn a_session_that_was_kept_sees_what_is_written_after_the_backup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_kept_session_is_in_the_way_of_a_copy_or_a_restore() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     let before = bed.server.sql("appdb", CONTENT);
     let executor = keeping(&bed, "n1", LONG);
     let mut rollout = Rollout::new("c-1");
-    for (step, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (step, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", step, token(index)).await;
     }
     bed.server.sql("appdb", "delete from record where id > 300");
@@ -92,7 +92,7 @@ async fn no_kept_session_is_in_the_way_of_a_copy_or_a_restore() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_ends_by_itself_and_the_next_step_logs_in() {
     let bed = Bed::new();
-    let (executor, rollout) = with_door_shut(&bed, Duration::from_millis(300)).await;
+    let (executor, rollout) = with_lockout(&bed, Duration::from_millis(300)).await;
     wait_for("no session is left", || bed.server.sql("postgres", KEPT).is_empty());
     bed.server.sql("postgres", "alter role lockkeeper nologin");
     let failure = act_refused(&executor, &rollout.work("n1", Do::Open, token(30))).await;
@@ -102,7 +102,7 @@ async fn a_session_ends_by_itself_and_the_next_step_logs_in() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_was_restarted_fails_no_step() {
     let bed = Bed::new();
-    let (executor, rollout) = with_door_shut(&bed, LONG).await;
+    let (executor, rollout) = with_lockout(&bed, LONG).await;
     assert_ne!(bed.server.sql("postgres", KEPT), "");
     bed.server.restart();
     executor.perform(&rollout.work("n1", Do::Open, token(30))).await.unwrap();
@@ -112,7 +112,7 @@ async fn a_server_that_was_restarted_fails_no_step() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_act_that_was_refused_holds_no_lock() {
     let bed = Bed::new();
-    let (executor, mut rollout) = with_door_shut(&bed, LONG).await;
+    let (executor, mut rollout) = with_lockout(&bed, LONG).await;
     let kept = bed.server.sql("postgres", KEPT);
     // An old token is refused under the ledger's lock.
     act_refused(&executor, &rollout.work("n1", Do::Open, token(3))).await;
@@ -126,7 +126,7 @@ async fn an_act_that_was_refused_holds_no_lock() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_look_that_was_given_up_while_it_waits_is_not_in_the_way_of_the_next() {
     let bed = Bed::new();
-    let (executor, rollout) = with_door_shut(&bed, LONG).await;
+    let (executor, rollout) = with_lockout(&bed, LONG).await;
     let work = rollout.work("n1", Do::Open, token(30));
     let kept = bed.server.sql("postgres", KEPT);
     bed.server.sql("lockkeeper", "begin; lock ledger_1.door; prepare transaction 'in the way'");

@@ -28,7 +28,7 @@ async fn a_touched_database_is_what_it_was_and_the_failed_one_is_kept() {
     let (bed, mut rollout, _set, before) = touched().await;
     let executor = bed.adapter("n1");
     rollout.step(&executor, "n1", Do::Quiet, token(31)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(32)).await;
     let done = rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert!(done.evidence.contains("appdb_failed_set-7"), "{}", done.evidence);
     assert_eq!(bed.server.sql("appdb", CONTENT), before);
@@ -58,7 +58,7 @@ async fn a_touched_database_is_what_it_was_and_the_failed_one_is_kept() {
     assert_eq!(executor.facts(SCHEMA).await.unwrap().schema, "23");
     // Another restore of the same set keeps the second failed database beside the first.
     bed.server.sql("appdb", "update metadata set value = '25' where name = 'schema_version'");
-    rollout.step(&executor, "n1", Do::Shut, token(40)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(40)).await;
     rollout.step(&executor, "n1", Do::Restore, token(41)).await;
     assert_eq!(bed.server.sql("appdb", CONTENT), before);
     assert_eq!(databases(&bed), "appdb,appdb_failed_set-7,appdb_failed_set-7_2");
@@ -82,7 +82,7 @@ async fn a_monitor_that_comes_back_is_not_in_the_way_of_the_names() {
     let is_there = || bed.server.sql("postgres", &format!("select count(*) {inside}")) != "0";
     wait_for("the monitor is there", is_there);
     let executor = bed.adapter("n1");
-    for (what, index) in [(Do::Quiet, 31), (Do::Shut, 32), (Do::Restore, 33)] {
+    for (what, index) in [(Do::Quiet, 31), (Do::LockOut, 32), (Do::Restore, 33)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     assert_eq!(databases(&bed), "appdb,appdb_failed_set-7");
@@ -102,19 +102,19 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     let executor = bed.adapter("n1");
     let captured = rollout.captured.clone();
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
-    for (what, index) in [(Do::Quiet, 31), (Do::Shut, 32)] {
+    for (what, index) in [(Do::Quiet, 31), (Do::LockOut, 32)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     let restored = rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert_eq!(restored.outputs["judge.main"], "23", "{}", restored.evidence);
     assert!(!bed.can_enter("app"));
     let mut rollout = rollout.granted("n3", token(40));
-    let holder = bed.adapter("n3");
-    rollout.step(&holder, "n3", Do::Mint, token(40)).await;
+    let migrator = bed.adapter("n3");
+    rollout.step(&migrator, "n3", Do::CreateLogin, token(40)).await;
     // The restore raised the ledger, so the lost holder stays out, whatever wakes up.
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5201");
     rollout.step(&executor, "n1", Do::Admit, token(40)).await;
-    upgrade(&holder, &rollout.work("n3", Do::Mint, token(40))).await;
+    upgrade(&migrator, &rollout.work("n3", Do::CreateLogin, token(40))).await;
     let closed = rollout.step(&executor, "n1", Do::Close, token(40)).await;
     assert_eq!(closed.outputs["judge.main"], "26");
     assert!(!bed.can_enter("app"), "the door was shut all the time");
@@ -127,7 +127,7 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
 
 /// What the application writes after the door was reopened is counted when everybody is out again.
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_written_since_the_door_was_reopened_are_counted() {
+async fn rows_written_since_the_unlock_are_counted() {
     let (bed, mut rollout, _set, _before) = touched().await;
     let executor = bed.adapter("n1");
     let before = rollout.clone().step(&executor, "n1", Do::Quiet, token(30)).await;
@@ -158,22 +158,23 @@ fn paste(line: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
     let (bed, rollout, set, before) = half_way().await;
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
-    let holder = |sql: &str| {
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
+    let migrator = |sql: &str| {
         let mut psql = bed.server.psql("lk_main_1_20", "appdb");
         psql.env("PGPASSWORD", values["credential.password"].expose_secret()).args(["-c", sql]);
         psql.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     };
-    let mut lost = holder("select pg_sleep(600)");
+    let mut lost = migrator("select pg_sleep(600)");
     let there = "select count(*) from pg_stat_activity where usename = 'lk_main_1_20'";
     wait_for("the holder works", || bed.server.sql("postgres", there) == "1");
 
     let plan = plan(&bed.spec);
-    for line in by_hand::holder_out(&plan, &main_database(), token(20)) {
+    for line in by_hand::lock_out_migration(&plan, &main_database(), token(20)) {
         paste(&line);
     }
     wait_for("the holder's session ends", || lost.try_wait().unwrap().is_some());
-    assert!(!holder("select 1").wait().unwrap().success(), "the holder is out");
+    assert!(!migrator("select 1").wait().unwrap().success(), "the holder is out");
 
     let manifest: Value = serde_json::from_slice(&std::fs::read(set.join("manifest.json")).unwrap()).unwrap();
     for mut line in by_hand::restore(&plan, &main_database(), set.to_str().unwrap()) {
@@ -204,7 +205,7 @@ async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
         bed.server.psql("app", "appdb").args(["-Atc", "select count(*) from record"]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&asked.stdout).trim(), "500", "the application works again");
     assert!(bed.can_enter("reporting"));
-    assert!(!holder("select 1").wait().unwrap().success(), "the holder stays out");
+    assert!(!migrator("select 1").wait().unwrap().success(), "the holder stays out");
 }
 
 /// Objects that every version of the server prints in the same words.
@@ -251,7 +252,7 @@ async fn leads_back(inside: Option<&str>) {
         proof["reprinted"] = serde_json::json!({ "copy": inside, "live": inside });
     }
     std::fs::write(&file, serde_json::to_vec(&proof).unwrap()).unwrap();
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
     bed.server.sql("appdb", "delete from record");
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "50");

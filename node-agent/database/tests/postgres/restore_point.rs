@@ -5,7 +5,7 @@ use super::{
     copied::{CONTENT, databases, frame},
     trial_server::give_trial_server,
 };
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 use lockkeeper_database::{Copied, DatabaseAdapter, backup::set::BackupSet};
 use std::{
     fs,
@@ -68,7 +68,8 @@ impl Site {
             "--port",
             &first,
         ];
-        bed.spec.way_back = WayBack::Program([as_postgres.as_slice(), &program.map(String::from)].concat());
+        bed.spec.backup_method =
+            BackupMethod::Program([as_postgres.as_slice(), &program.map(String::from)].concat());
         let site = Self { bed, as_postgres };
         site.backrest("stanza-create");
         site.bed.server.restart();
@@ -106,14 +107,14 @@ impl Site {
 /// A night up to a migration that broke; answers where its set is.
 async fn broken(site: &Site, rollout: &mut Rollout) -> PathBuf {
     let (bed, executor) = (&site.bed, site.bed.adapter("n1"));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let proven = rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     assert!(
         proven.evidence.contains("not restored") && proven.evidence.contains("are in the repository"),
         "{proven:?}"
     );
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", HARM);
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
@@ -146,7 +147,7 @@ async fn a_restore_point_of_pgbackrest_leads_one_database_back() {
     bed.server.sql("other", "insert into visit values (1)");
     for round in [30, 40] {
         rollout.step(&executor, "n1", Do::Quiet, token(round + 1)).await;
-        rollout.step(&executor, "n1", Do::Shut, token(round + 2)).await;
+        rollout.step(&executor, "n1", Do::LockOut, token(round + 2)).await;
         let done = rollout.step(&executor, "n1", Do::Restore, token(round + 3)).await;
         assert!(done.evidence.contains("unlogged table public.cache"), "{}", done.evidence);
         assert_eq!(bed.server.sql("appdb", &rows), before);
@@ -207,7 +208,7 @@ async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_
     bed.server.sql("appdb", "insert into record (body) values ('today')");
     // After a failover the command may lead to a standby.
     let standby = Server::standby_of(&bed.server);
-    let WayBack::Program(command) = &bed.spec.way_back else { panic!("it has one") };
+    let BackupMethod::Program(command) = &bed.spec.backup_method else { panic!("it has one") };
     let there = |word: &String| match word.split_once('=') {
         Some(("PGHOST", _)) => format!("PGHOST={}", standby.sockets().display()),
         Some(("PGPORT", _)) => format!("PGPORT={}", standby.port),

@@ -5,7 +5,7 @@
 //! application's login; a line `-- admin: STATEMENT` is for a superuser, before.
 
 use super::bed::*;
-use crate::judge::{Judge, all_come_back, applications, schemas};
+use crate::dump_oracle::{DumpOracle, all_come_back, applications, schemas};
 use lockkeeper_database::{DatabaseAdapter, engines::postgres::Postgres};
 use std::path::{Path, PathBuf};
 
@@ -25,8 +25,8 @@ impl Bed {
     }
 
     /// Notes how the application's database reads.
-    pub fn judge(&self) -> Judge {
-        Judge::new(
+    pub fn dump_oracle(&self) -> DumpOracle {
+        DumpOracle::new(
             "postgres",
             format!("{}:{}", self.server.sockets().display(), self.server.port),
             self.home(),
@@ -35,23 +35,23 @@ impl Bed {
 }
 
 /// A night that ends with a restore: what the proof and the restore told. Panics where anything is refused.
-pub async fn night(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] {
+pub async fn restored_rollout(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] {
     let executor = member("n1");
     for (act, seen) in executor.capabilities().await {
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let proven = rollout.step(&executor, "n1", Do::Prove, token(13)).await.evidence;
-    rollout.step(&member("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&member("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let broken = "create schema half_done create table done (id int); drop table if exists t cascade";
     bed.server.sql(&bed.spec.name, broken);
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     rollout.grants.clear();
     rollout.step(&executor, "n1", Do::Quiet, token(31)).await;
-    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(32)).await;
     let restored = rollout.step(&executor, "n1", Do::Restore, token(33)).await.evidence;
     rollout.step(&executor, "n1", Do::Open, token(34)).await;
     [proven, restored]
@@ -63,11 +63,11 @@ async fn survives(file: PathBuf) -> Result<String, String> {
     // Passwords are shown elsewhere. Here they would be half of the work of a build that is not optimised.
     bed.server.admits("local all all trust\nhost all all 127.0.0.1/32 trust");
     bed.load(&file);
-    let judge = bed.judge();
+    let oracle = bed.dump_oracle();
     let before = fingerprint(&bed).await;
-    night(&bed, |member| bed.adapter(member)).await;
+    restored_rollout(&bed, |member| bed.adapter(member)).await;
     assert_eq!(fingerprint(&bed).await, before, "the restore changed the fingerprint");
-    judge.same()
+    oracle.same()
 }
 
 async fn fingerprint(bed: &Bed) -> String {
@@ -104,12 +104,12 @@ async fn real_applications_come_back_from_a_broken_upgrade() {
 }
 
 #[test]
-fn the_judge_notices_every_damage() {
+fn the_oracle_notices_every_damage() {
     let bed = Bed::new();
     bed.server.sql("appdb", super::damage::MORE);
-    let judge = bed.judge();
-    assert_eq!(judge.same().map(|said| said[..4].to_owned()), Ok("same".into()));
-    let blind = judge.blind_to(&super::damage::DAMAGES, |damage| {
+    let oracle = bed.dump_oracle();
+    assert_eq!(oracle.same().map(|said| said[..4].to_owned()), Ok("same".into()));
+    let blind = oracle.blind_to(&super::damage::DAMAGES, |damage| {
         bed.server.sql("appdb", damage);
     });
     assert!(blind.is_empty(), "not noticed: {blind:#?}");

@@ -2,8 +2,8 @@
 
 use super::bed::*;
 use crate::self_test::*;
-use lockkeeper_core::cluster::WayBack;
-use lockkeeper_database::self_test::Outcome;
+use lockkeeper_core::cluster::BackupMethod;
+use lockkeeper_database::self_test::CheckOutcome;
 
 /// With the privileges and the lines of `pg_hba.conf` that the manual asks for.
 fn bed() -> Bed {
@@ -37,7 +37,8 @@ fn state(bed: &Bed) -> String {
 async fn two_runs_at_once_pass_with_either_backup_method_and_leave_nothing() {
     let bed = bed();
     let before = state(&bed);
-    let by_copy = lockkeeper_core::cluster::DatabaseSpec { way_back: WayBack::Copy, ..bed.spec.clone() };
+    let by_copy =
+        lockkeeper_core::cluster::DatabaseSpec { backup_method: BackupMethod::Copy, ..bed.spec.clone() };
     let (dumped, copied) = tokio::join!(run(&bed.spec, bin()), run(&by_copy, bin()));
     assert_passed(&dumped);
     assert_passed(&copied);
@@ -58,7 +59,7 @@ async fn each_withheld_privilege_is_named_with_the_first_check_that_needs_it() {
         let before = state(&bed);
         let section = watched(&bed.spec, bin(), at("end-session", Then::Interrupt)).await.unwrap();
         assert_eq!(section.missing_privileges, [privilege]);
-        assert_eq!(with(&section, Outcome::Failed), ["privileges", needed_by], "{section:#?}");
+        assert_eq!(with(&section, CheckOutcome::Failed), ["privileges", needed_by], "{section:#?}");
         assert_eq!(state(&bed), before, "{privilege}");
         bed.server.sql("postgres", give);
     }
@@ -70,7 +71,7 @@ async fn an_early_end_leaves_nothing_and_a_real_lockout_is_kept() {
     nothing_stays_after_an_early_end(&bed.spec, bin(), || state(&bed)).await;
 
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(11)).await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::LockOut, token(11)).await;
     let tables =
         ["target", "upgrade_grant", "door", "mark", "audit"].map(|table| format!("table ledger_1.{table}"));
     let with_fencing = || state(&bed) + &bed.server.sql("lockkeeper", &tables.join("; "));

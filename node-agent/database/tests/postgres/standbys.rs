@@ -1,7 +1,7 @@
 //! What a restore does to standbys and replication slots.
 
 use super::{bed::*, copied::CONTENT, versions::blocked};
-use lockkeeper_core::{cluster::WayBack, plan::StepValue, rollout::files::GOES_BACK};
+use lockkeeper_core::{cluster::BackupMethod, plan::StepValue, rollout::files::GOES_BACK};
 use lockkeeper_kit::managed::IdleSession;
 
 const FAILED: &str = "appdb_failed_set-7";
@@ -9,7 +9,7 @@ const FAILED: &str = "appdb_failed_set-7";
 /// Goes as far as a failed migration.
 async fn failed(bed: &Bed) -> Rollout {
     let mut rollout = Rollout::new("c-1");
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&bed.adapter("n1"), "n1", what, token(index)).await;
     }
     bed.server.sql("appdb", "delete from record where id > 300");
@@ -49,9 +49,9 @@ fn rows_of_failed(bed: &Bed) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_is_not_listed_and_was_cut_off_ends_its_sessions_in_the_failed_database() {
-    for method in [WayBack::Copy, WayBack::Dump] {
+    for method in [BackupMethod::Copy, BackupMethod::Dump] {
         let mut bed = Bed::new();
-        bed.spec.way_back = method;
+        bed.spec.backup_method = method;
         // All that shows of it.
         bed.server.admits(
             "host all all 127.0.0.1/32 scram-sha-256\nhost replication postgres 192.0.2.0/24 scram-sha-256",
@@ -95,7 +95,7 @@ async fn a_standby_that_is_not_listed_and_was_cut_off_ends_its_sessions_in_the_f
 #[tokio::test(flavor = "multi_thread")]
 async fn with_a_logical_slot_standbys_must_be_listed_and_the_slot_is_named() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     let standby = Server::standby_of(&bed.server);
     catches_up(&bed);
     assert_eq!(blocked(&bed.adapter("n1")).await, []);

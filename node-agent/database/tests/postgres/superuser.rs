@@ -3,7 +3,7 @@
 use super::relay;
 use crate::{contract::other_writes::Watched, engine::*, self_test};
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     rollout::{
         assignment::SOLE_AGENT,
         other_writes::{OtherWrites, WATCH, WATCH_UNTIL_UNLOCK},
@@ -63,7 +63,7 @@ async fn checks_pass_only_with_both_keys() {
     assert!(seen.unstoppable.is_empty() && seen.unwatched.is_empty(), "{seen:?}");
     self_test::assert_passed(&self_test::run(&bed.spec, bin()).await);
     let mut rollout = Rollout::new("c-1");
-    adapter.perform(&rollout.work("n1", Do::Shut, token(11))).await.unwrap();
+    adapter.perform(&rollout.work("n1", Do::LockOut, token(11))).await.unwrap();
     assert!(!session.wait().unwrap().success(), "the lockout ends it");
     rollout.step(&adapter, "n1", Do::Open, token(12)).await;
 
@@ -74,9 +74,9 @@ async fn checks_pass_only_with_both_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn it_is_locked_out_until_the_backup_is_restored_although_the_server_restarts() {
-    for way_back in [WayBack::Dump, WayBack::Copy] {
+    for backup_method in [BackupMethod::Dump, BackupMethod::Copy] {
         let mut bed = bed();
-        bed.spec.way_back = way_back;
+        bed.spec.backup_method = backup_method;
         let mut site = Watched::backed_up(bed, &[WATCH, WATCH_UNTIL_UNLOCK]).await;
         site.migrate(20, "update metadata set value = '24'; create table half (); create extension file_fdw")
             .await;
@@ -90,7 +90,7 @@ async fn it_is_locked_out_until_the_backup_is_restored_although_the_server_resta
             "app"
         );
         site.bed.server.restart();
-        for (what, index) in [(Do::Close, 20), (Do::Shut, 30), (Do::Restore, 31), (Do::Open, 32)] {
+        for (what, index) in [(Do::Close, 20), (Do::LockOut, 30), (Do::Restore, 31), (Do::Open, 32)] {
             assert!(!site.bed.can_enter("app"), "before {what:?}");
             assert_eq!(site.others(what, index).await, OtherWrites::None, "{what:?}");
         }
@@ -103,12 +103,12 @@ async fn it_is_locked_out_until_the_backup_is_restored_although_the_server_resta
 async fn a_single_agent_closes_its_attempt_once_a_crashed_server_is_back() {
     let mut site = Watched::backed_up(bed(), &[WATCH, WATCH_UNTIL_UNLOCK]).await;
     site.rollout = site.rollout.granted("n1", token(20));
-    site.step(Do::Mint, 20).await;
+    site.step(Do::CreateLogin, 20).await;
     let adapter = site.bed.adapter("n1");
     assert_eq!(act_refused(&adapter, &site.rollout.work("n1", Do::Admit, token(20))).await.code, "LK5233");
     site.rollout.inputs.insert(SOLE_AGENT.into(), String::new());
     site.step(Do::Admit, 20).await;
-    let login = credential(&adapter, &site.rollout.work("n1", Do::Mint, token(20))).await;
+    let login = credential(&adapter, &site.rollout.work("n1", Do::CreateLogin, token(20))).await;
     assert!(client(&login, "update metadata set value = '24'").output().unwrap().status.success());
     site.bed.server.stop();
     let close = site.rollout.work("n1", Do::Close, token(20));
@@ -117,7 +117,7 @@ async fn a_single_agent_closes_its_attempt_once_a_crashed_server_is_back() {
         site.bed.server.restart();
     });
     closed.unwrap();
-    for (what, index) in [(Do::Close, 20), (Do::Shut, 30), (Do::Restore, 31), (Do::Open, 32)] {
+    for (what, index) in [(Do::Close, 20), (Do::LockOut, 30), (Do::Restore, 31), (Do::Open, 32)] {
         assert_eq!(site.others(what, index).await, OtherWrites::None, "{what:?}");
     }
     assert_eq!(run(&site.bed, "app", "appdb", SCHEMA), "23");

@@ -1,7 +1,7 @@
 //! Servers as sites have them: an administrator who is no superuser, limits on idle sessions, another place and another
 //! order of sorting, readers of the log, a scheduler, an old version.
 
-use super::{bed::*, schemas::night};
+use super::{bed::*, schemas::restored_rollout};
 use async_trait::async_trait;
 use lockkeeper_core::cluster::{AdminLogin, Infrastructure, SecretRef};
 use lockkeeper_database::{DatabaseAdapter, ProgramEnd, ProgramRun, Programs};
@@ -36,7 +36,7 @@ async fn an_administrator_who_is_no_superuser_goes_all_the_way() {
     let (_, give) = lacking.as_ref().and_then(|text| text.split_once("; run: ")).expect("what it lacks");
     assert_eq!(give, "grant appowner, pg_read_all_stats, pg_signal_backend to \"steward\"");
     bed.server.sql("postgres", give);
-    night(&bed, |member| bed.adapter_for(member, spec.clone())).await;
+    restored_rollout(&bed, |member| bed.adapter_for(member, spec.clone())).await;
     assert_eq!(bed.server.sql("appdb", "select string_agg(s, '') from t"), "a");
     assert_eq!(
         bed.server.sql("appdb", "select length(lo_get(4711)) || ' ' || length(lo_get(4712))"),
@@ -60,7 +60,7 @@ async fn an_application_still_owns_the_extensions_that_it_made() {
         before,
         "btree_gist postgres, cube appowner, hstore appowner, pg_trgm appowner, plpgsql postgres"
     );
-    night(&bed, |member| bed.adapter(member)).await;
+    restored_rollout(&bed, |member| bed.adapter(member)).await;
     assert_eq!(bed.server.sql("appdb", owners), before);
     bed.server.sql("appdb", "set role appowner; alter extension pg_trgm update; drop extension hstore");
 }
@@ -74,7 +74,7 @@ async fn a_database_may_have_any_name_that_the_server_takes() {
     let name = format!("\"{}\"", bed.spec.name.replace('"', "\"\""));
     bed.server.sql("postgres", &format!("alter database appdb rename to {name}"));
     bed.server.sql("postgres", "alter role appowner rename to \"An \"\"Owner\"\" % é\"");
-    let [_proven, restored] = night(&bed, |member| bed.adapter(member)).await;
+    let [_proven, restored] = restored_rollout(&bed, |member| bed.adapter(member)).await;
     assert!(restored.contains("_failed_set-7"), "{restored}");
     assert_eq!(bed.server.sql(&bed.spec.name, "select count(*) from record"), "500");
     assert!(bed.server.psql("app", &bed.spec.name).args(["-c", "select 1"]).status().unwrap().success());
@@ -98,7 +98,7 @@ async fn texts_that_are_none_come_back() {
     let read = "select string_agg(encode(s::bytea, 'hex'), ' ' order by s) || encode(obj_description('t'::regclass)::bytea, 'hex') from t";
     let before = bed.server.sql("appdb", read);
     assert_eq!(before, "66fc72 e96772f6df6572");
-    night(&bed, |member| bed.adapter(member)).await;
+    restored_rollout(&bed, |member| bed.adapter(member)).await;
     assert_eq!(bed.server.sql("appdb", read), before);
 }
 
@@ -131,7 +131,7 @@ async fn place_and_sorting_come_back_and_slots_that_stay_are_named() {
     };
     assert!(told("replication slots").contains("cdc of pgoutput"), "{acts:?}");
     assert!(told("disk space on the server").contains("tablespace fast"), "{acts:?}");
-    let [_proven, restored] = night(&bed, |member| bed.adapter(member)).await;
+    let [_proven, restored] = restored_rollout(&bed, |member| bed.adapter(member)).await;
     assert_eq!(bed.server.sql("postgres", made), before);
     assert!(restored.contains("replication slot cdc stayed with appdb_failed_set-7"), "{restored}");
     assert!(restored.contains("select pg_drop_replication_slot(E'cdc')"), "{restored}");
@@ -211,7 +211,7 @@ async fn a_scheduler_that_lives_in_one_database_only_is_left_out_and_named() {
         program: program.into(),
     };
     spec.infrastructure.push(scheduler("pg_cron scheduler"));
-    let [proven, restored] = night(&bed, |member| bed.adapter_for(member, spec.clone())).await;
+    let [proven, restored] = restored_rollout(&bed, |member| bed.adapter_for(member, spec.clone())).await;
     for told in [proven, restored] {
         assert!(told.contains("extension pg_cron is left out") && told.contains("can only create"), "{told}");
     }

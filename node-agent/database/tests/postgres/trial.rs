@@ -1,7 +1,7 @@
 //! What a trial does to the live database while it copies it.
 
 use super::bed::*;
-use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
+use lockkeeper_core::{cluster::BackupMethod, plan::trial::TrialPart};
 use lockkeeper_database::{Copied, DatabaseAdapter as _};
 
 /// A row that cannot be restored while the role `gate` is there. Roles belong to the whole server, so a copy sees it too.
@@ -26,8 +26,10 @@ const HOLDING: &str = "
 async fn the_moment_of_the_dump_is_not_kept_until_the_copy_is_restored() {
     let mut bed = Bed::new();
     bed.server.sql("appdb", GATED);
-    for (way_back, rate) in [(WayBack::Dump, Some(50)), (WayBack::Dump, None), (WayBack::Copy, None)] {
-        bed.spec.way_back = way_back;
+    for (backup_method, rate) in
+        [(BackupMethod::Dump, Some(50)), (BackupMethod::Dump, None), (BackupMethod::Copy, None)]
+    {
+        bed.spec.backup_method = backup_method;
         let adapter = bed.adapter("n1");
         let copier = adapter.copier().unwrap();
         let write = |part| {

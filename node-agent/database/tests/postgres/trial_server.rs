@@ -2,7 +2,7 @@
 
 use super::bed::*;
 use crate::certificates::certificates;
-use lockkeeper_core::cluster::{AdminLogin, DatabaseTls, SecretRef, TrialServer, WayBack};
+use lockkeeper_core::cluster::{AdminLogin, BackupMethod, DatabaseTls, SecretRef, TrialServer};
 use lockkeeper_database::{Copied, DatabaseAdapter as _, TrialCopy, engines::postgres::Postgres};
 use secrecy::ExposeSecret as _;
 use std::path::PathBuf;
@@ -70,8 +70,10 @@ async fn the_live_server_is_only_read_and_the_trial_server_is_left_as_it_was() {
     bed.server.restart();
     there.sql("postgres", "create role reporting login password 'of-its-own' createdb");
     let (before, written) = (there.sql("postgres", SERVER), bed.server.sql("postgres", NEXT_TRANSACTION));
-    for (way_back, rate) in [(WayBack::Dump, None), (WayBack::Dump, Some(50)), (WayBack::Copy, None)] {
-        bed.spec.way_back = way_back;
+    for (backup_method, rate) in
+        [(BackupMethod::Dump, None), (BackupMethod::Dump, Some(50)), (BackupMethod::Copy, None)]
+    {
+        bed.spec.backup_method = backup_method;
         let adapter = bed.adapter("n1");
         let copy = copied(&adapter, rate).await.unwrap();
         assert_eq!(copy.value("select n from version").await.unwrap(), "23");
@@ -189,10 +191,10 @@ async fn neither_restore_nor_upgrade_is_blamed_for_a_trial_server_that_was_resta
 async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up() {
     let mut bed = Bed::new();
     let _there = give_trial_server(&mut bed);
-    let (standby, stranger) = (Server::standby_of(&bed.server), Bed::empty());
+    let (standby, unknown) = (Server::standby_of(&bed.server), Bed::empty());
     // All servers of the tests are clones of one. This one has written more since.
-    stranger.server.sql("appdb", "select pg_logical_emit_message(true, 'users', repeat('x', 50000000))");
-    let of_stranger = Server::standby_of(&stranger.server);
+    unknown.server.sql("appdb", "select pg_logical_emit_message(true, 'users', repeat('x', 50000000))");
+    let of_unknown_client = Server::standby_of(&unknown.server);
     let reading = |server: &Server| {
         let mut spec = bed.spec.clone();
         spec.trial_server.as_mut().unwrap().standby = Some(format!("127.0.0.1:{}", server.port));
@@ -204,7 +206,7 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
         cleaned(&reading(server)).await;
     };
     refuses(&bed.server, "does not replicate").await;
-    refuses(&of_stranger, "does not replicate").await;
+    refuses(&of_unknown_client, "does not replicate").await;
     refuses(&standby, "max_standby_streaming_delay = -1").await;
     standby.sql("postgres", "alter system set max_standby_streaming_delay = -1");
     standby.restart();

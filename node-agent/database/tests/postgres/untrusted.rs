@@ -1,6 +1,6 @@
 //! The application's code gets no rights from Lockkeeper. Its markers write into the server's log which rights they have.
 
-use super::{bed::*, schemas::night};
+use super::{bed::*, schemas::restored_rollout};
 use async_trait::async_trait;
 use lockkeeper_core::cluster::{AdminLogin, SecretRef};
 use lockkeeper_database::{Copied, DatabaseAdapter, DatabaseCode, ProgramEnd, ProgramRun, Programs};
@@ -69,7 +69,7 @@ async fn no_marker_gains_rights(bed: &Bed) {
     assert_eq!(copy.value(SCHEMA).await.unwrap(), "23");
     drop(copy);
     copier.clean().await.unwrap();
-    night(bed, |member| bed.adapter(member)).await;
+    restored_rollout(bed, |member| bed.adapter(member)).await;
     assert_eq!(bed.markers(from, "administrator"), BTreeSet::new());
     let ran = bed.markers(from, "application");
     assert!(RUN.iter().all(|marker| ran.contains(*marker)), "only {ran:?} ran");
@@ -213,8 +213,8 @@ async fn a_constraint_that_calls_a_function_of_the_server_is_not_restored() {
 async fn a_database_that_the_application_created_does_not_hold_the_fencing_table() {
     let bed = Bed::empty();
     bed.server.sql("postgres", "create database lockkeeper owner appowner");
-    let shut = Rollout::new("c-1").work("n1", Do::Shut, token(11));
-    assert_eq!(act_refused(&bed.adapter("n1"), &shut).await.code, DatabaseCode::Admin.as_str());
+    let lockout = Rollout::new("c-1").work("n1", Do::LockOut, token(11));
+    assert_eq!(act_refused(&bed.adapter("n1"), &lockout).await.code, DatabaseCode::Admin.as_str());
 }
 
 /// Sends `pg_restore` to a port that accepts and never answers, as an overloaded server does.

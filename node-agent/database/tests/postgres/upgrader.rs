@@ -6,13 +6,13 @@ use lockkeeper_database::DatabaseAdapter;
 use secrecy::ExposeSecret;
 
 /// Opens a grant and answers what the holder's login is answered.
-async fn as_upgrader(bed: &Bed, holder: &dyn DatabaseAdapter, index: u64, sql: &str) -> String {
+async fn as_upgrader(bed: &Bed, migrator: &dyn DatabaseAdapter, index: u64, sql: &str) -> String {
     let mut rollout = Rollout::new("c-1").granted("n2", token(index));
     let executor = bed.adapter("n1");
-    rollout.step(&executor, "n1", Do::Shut, token(index - 6)).await;
-    rollout.step(holder, "n2", Do::Mint, token(index)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(index - 6)).await;
+    rollout.step(migrator, "n2", Do::CreateLogin, token(index)).await;
     rollout.step(&executor, "n1", Do::Admit, token(index)).await;
-    let values = holder.holder_values(&rollout.work("n2", Do::Mint, token(index))).await.unwrap();
+    let values = migrator.migration_values(&rollout.work("n2", Do::CreateLogin, token(index))).await.unwrap();
     let value = |key: &str| values[&format!("credential.{key}")].expose_secret().to_owned();
     let mut psql = bed.server.psql(&value("user"), &value("database"));
     psql.env("PGPASSWORD", value("password")).args(["-Atq", "-h", &value("host"), "-c", sql]);
@@ -33,14 +33,14 @@ async fn it_finds_the_tables_where_the_application_has_them() {
          alter role app set application_name = 'it''s the app'; alter role app in database appdb set work_mem = '7MB'",
     );
     let asked = "select count(*) || ' ' || current_setting('work_mem') || ' ' || current_setting('search_path') || ' ' || current_user from record";
-    let holder = bed.adapter("n2");
-    assert_eq!(as_upgrader(&bed, &holder, 20, asked).await, r#"500 7MB "App Schema", public appowner"#);
+    let migrator = bed.adapter("n2");
+    assert_eq!(as_upgrader(&bed, &migrator, 20, asked).await, r#"500 7MB "App Schema", public appowner"#);
     // A schema that is called as the login is.
     bed.server.sql(
         "appdb",
         "alter role app reset search_path; create schema app authorization appowner; alter table \"App Schema\".record set schema app",
     );
-    assert_eq!(as_upgrader(&bed, &holder, 40, asked).await, "500 7MB app, public appowner");
+    assert_eq!(as_upgrader(&bed, &migrator, 40, asked).await, "500 7MB app, public appowner");
     let left = "select count(*) from pg_db_role_setting s where not exists (select from pg_roles r where r.oid = s.setrole) and s.setrole <> 0";
     assert_eq!(bed.server.sql("postgres", left), "0");
 }
@@ -54,11 +54,11 @@ async fn it_may_have_as_many_sessions_as_the_cluster_file_says() {
     spec.access.upgrade_connections = Some(250);
     let mut rollout = Rollout::new("c-1").granted("n2", token(40));
     let executor = bed.adapter_for("n1", spec);
-    rollout.step(&executor, "n1", Do::Shut, token(34)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(40)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(34)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(40)).await;
     let admitted = rollout.step(&executor, "n1", Do::Admit, token(40)).await;
     assert!(admitted.evidence.contains("at most 250 sessions"), "{}", admitted.evidence);
-    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(40))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::CreateLogin, token(40))).await;
 }
 
 /// What `check` asks of every member that may upgrade.
@@ -124,7 +124,8 @@ async fn a_login_that_could_change_no_table_is_found_by_day() {
 
 /// What psql does with the temporary login in a database.
 async fn in_database(bed: &Bed, rollout: &Rollout, database: &str, sql: &str) -> bool {
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let value = |key: &str| values[&format!("credential.{key}")].expose_secret().to_owned();
     let mut psql = bed.server.psql(&value("user"), database);
     psql.env("PGPASSWORD", value("password")).args(["-h", &value("host"), "-c", sql]);
@@ -143,14 +144,14 @@ async fn it_writes_to_another_database_only_if_that_admits_it_too() {
         lockkeeper_core::cluster::DatabaseSpec { name: "audit".into(), ..bed.spec.clone() },
     );
     let (main, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1").granted("n2", token(20)));
-    rollout.step(&main, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&main, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&main, "n1", Do::Admit, token(20)).await;
     assert!(!in_database(&bed, &rollout, "audit", WRITE).await);
     assert!(in_database(&bed, &rollout, "postgres", "select from pg_database").await);
     assert!(!in_database(&bed, &rollout, "postgres", "insert into log values (1)").await);
 
-    rollout.step(&audit, "n1", Do::Shut, token(15)).await;
+    rollout.step(&audit, "n1", Do::LockOut, token(15)).await;
     rollout.step(&audit, "n1", Do::Admit, token(20)).await;
     assert!(in_database(&bed, &rollout, "audit", WRITE).await);
     assert!(in_database(&bed, &rollout, "appdb", "create table added (n int)").await);
@@ -175,8 +176,8 @@ async fn a_line_for_their_group_admits_the_logins_of_a_trial_and_of_a_migration(
     let copy = super::relay::copied(&bed).await;
     assert!(super::relay::tool(&*copy, "select session_user").await.unwrap().starts_with("lk_trial_"));
     let (executor, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1").granted("n2", token(20)));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::CreateLogin, token(20))).await;
 }

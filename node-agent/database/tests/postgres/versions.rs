@@ -1,11 +1,11 @@
 //! Check, trial, a broken migration, its restore and an upgrade, on the major version that `LOCKKEEPER_POSTGRES` names.
 //! `tests/run database-versions` runs them on each. What only newer servers have is left out on older ones.
 
-use super::{bed::*, schemas::night};
+use super::{bed::*, schemas::restored_rollout};
 use crate::contract::cycle::upgrade;
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{cluster::WayBack, plan::trial::BackupChoice};
+use lockkeeper_core::{cluster::BackupMethod, plan::trial::BackupChoice};
 use lockkeeper_database::{
     Copied, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, engines::postgres::Postgres,
 };
@@ -40,33 +40,33 @@ pub async fn blocked(adapter: &Postgres) -> Vec<Failure> {
 }
 
 async fn all_the_way(bed: &Bed) {
-    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+    let (executor, migrator) = (bed.adapter("n1"), bed.adapter("n2"));
     assert_eq!(blocked(&executor).await, []);
     let copier = executor.copier().unwrap();
     assert!(matches!(copier.copy(None, &|_| {}).await.unwrap(), Copied::Ready(_)));
     copier.clean().await.unwrap();
 
-    let judge = bed.judge();
-    night(bed, |member| bed.adapter(member)).await;
-    judge.same().unwrap();
+    let oracle = bed.dump_oracle();
+    restored_rollout(bed, |member| bed.adapter(member)).await;
+    oracle.same().unwrap();
 
     let mut rollout = Rollout::new("c-1").granted("n2", token(60));
     rollout.id.0 += 1;
-    for (what, index) in [(Do::Shut, 51), (Do::Backup, 52), (Do::Prove, 53)] {
+    for (what, index) in [(Do::LockOut, 51), (Do::Backup, 52), (Do::Prove, 53)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
-    rollout.step(&holder, "n2", Do::Mint, token(60)).await;
+    rollout.step(&migrator, "n2", Do::CreateLogin, token(60)).await;
     rollout.step(&executor, "n1", Do::Admit, token(60)).await;
-    upgrade(&holder, &rollout.work("n2", Do::Mint, token(60))).await;
+    upgrade(&migrator, &rollout.work("n2", Do::CreateLogin, token(60))).await;
     rollout.step(&executor, "n1", Do::Close, token(60)).await;
     rollout.step(&executor, "n1", Do::Open, token(65)).await;
     assert_eq!(executor.query_value(SCHEMA).await.unwrap(), "26");
     assert!(bed.can_enter("app"));
 }
 
-async fn with_every_feature(method: WayBack, superuser: bool) {
+async fn with_every_feature(method: BackupMethod, superuser: bool) {
     let mut bed = Bed::new();
-    if method == WayBack::Copy {
+    if method == BackupMethod::Copy {
         bed.back_up_by_copy();
     }
     let (major, lines) = (major(), include_str!("versions.sql").lines().skip(1));
@@ -84,31 +84,31 @@ async fn with_every_feature(method: WayBack, superuser: bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dump_with_a_superuser() {
-    with_every_feature(WayBack::Dump, true).await;
+    with_every_feature(BackupMethod::Dump, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dump_without_a_superuser() {
-    with_every_feature(WayBack::Dump, false).await;
+    with_every_feature(BackupMethod::Dump, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_with_a_superuser() {
-    with_every_feature(WayBack::Copy, true).await;
+    with_every_feature(BackupMethod::Copy, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_without_a_superuser() {
-    with_every_feature(WayBack::Copy, false).await;
+    with_every_feature(BackupMethod::Copy, false).await;
 }
 
 /// Before version 15, a server that may have standbys or base backups cannot copy safely.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_is_refused_or_not_chosen_where_the_log_would_not_carry_it() {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Auto;
+    bed.spec.backup_method = BackupMethod::Auto;
     assert_eq!(matches!(choice(&bed.adapter("n1")).await, Some(BackupChoice::Copy { .. })), major() >= 15);
-    bed.spec.way_back = WayBack::Copy;
+    bed.spec.backup_method = BackupMethod::Copy;
     let codes = Vec::from_iter(blocked(&bed.adapter("n1")).await.into_iter().map(|failure| failure.code));
     assert_eq!(codes, vec!["LK5228"; usize::from(major() < 15)]);
 }
@@ -139,7 +139,7 @@ async fn privileges_on_public_that_a_dump_cannot_restore_are_found_by_check() {
     let mut bed = Bed::new();
     bed.server.sql("appdb", "grant usage on schema public to reporting");
     without_superuser(&bed);
-    bed.spec.way_back = WayBack::Dump;
+    bed.spec.backup_method = BackupMethod::Dump;
     let codes: Vec<String> =
         blocked(&bed.adapter("n1")).await.into_iter().map(|failure| failure.code).collect();
     assert_eq!(codes, if major() < 15 { vec!["LK5222"] } else { vec![] });

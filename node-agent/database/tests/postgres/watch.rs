@@ -1,6 +1,6 @@
 //! Logins that the lockout admits cannot write while the migration runs.
 
-use super::strangers::Session;
+use super::unknown_clients::Session;
 use crate::{
     contract::other_writes::{WRITE, Watched},
     engine::*,
@@ -32,7 +32,7 @@ async fn declared_writers_are_restricted_until_the_unlock_and_get_their_settings
     let mut connected = Session::open(&site.bed, "job", "import");
     site.migrate(20, "update metadata set value = '24'").await;
     wait_for("the earlier session to end", || connected.was_ended());
-    for (what, index) in [(Do::Close, 20), (Do::Shut, 30), (Do::Restore, 31), (Do::Open, 32)] {
+    for (what, index) in [(Do::Close, 20), (Do::LockOut, 30), (Do::Restore, 31), (Do::Open, 32)] {
         for start in ["", "begin read write;", "set role appowner;"] {
             assert!(!site.bed.superuser_runs(&format!("{start}{WRITE}; commit")), "{start} before {what:?}");
         }
@@ -78,7 +78,7 @@ async fn without_reliable_counters_the_rows_are_compared() {
         ("delete from record where id = 1", None),
         ("select lo_from_bytea(0, 'a picture')", None),
     ]) {
-        rollout.step(&executor, "n1", Do::Shut, token(index)).await;
+        rollout.step(&executor, "n1", Do::LockOut, token(index)).await;
         rollout.step(&executor, "n1", Do::Open, token(index + 1)).await;
         bed.server.sql("appdb", sql);
         assert_eq!(executor.written_rows(&rollout.inputs).await.unwrap().rows, loss, "{sql}");

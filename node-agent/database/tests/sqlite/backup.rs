@@ -91,7 +91,7 @@ async fn a_write_after_the_backup_voids_it() {
     let (bed, mut rollout, set) = with_set().await;
     bed.sql("current", "insert into record (body) values ('later')");
     assert_eq!(prove(&bed, &rollout).await, "LK5223");
-    let work = rollout.work("n1", Do::Shut, token(14));
+    let work = rollout.work("n1", Do::LockOut, token(14));
     bed.adapter().perform(&work).await.unwrap();
     let after = bed.adapter().postcheck(&work).await;
     assert!(format!("{after:?}").contains("LK5223"), "{after:?}");

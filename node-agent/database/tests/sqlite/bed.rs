@@ -2,11 +2,11 @@
 
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Door, Engine, SecretRef},
+    cluster::{DatabaseSpec, Engine, LockoutMethod, SecretRef},
     ids::{Attempt, ClusterId, DatabaseName, Generation, LogIndex, MemberName, RolloutId, StepId, Token},
     plan::{
         Action, Targets,
-        action::{DatabaseAction, SchemaJudge},
+        action::{DatabaseAction, SchemaProbe},
     },
 };
 use lockkeeper_database::{
@@ -81,13 +81,13 @@ impl Bed {
             name: "main".into(),
             admin: None,
             tls: None,
-            door: Door::PathPerEpoch,
+            lockout: LockoutMethod::PathPerEpoch,
             owner: String::new(),
             infrastructure: Vec::new(),
             access: Default::default(),
             backups: self.home.path().join("backups").to_string_lossy().into_owned(),
             executors: Vec::new(),
-            way_back: lockkeeper_core::cluster::WayBack::Dump,
+            backup_method: lockkeeper_core::cluster::BackupMethod::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),
@@ -136,8 +136,8 @@ pub fn token(index: u64) -> Token {
     Token { generation: Generation(1), index: LogIndex(index) }
 }
 
-pub fn probe() -> SchemaJudge {
-    SchemaJudge { query: SCHEMA.into(), before: "1".into(), after: "2".into(), may_stay: false }
+pub fn probe() -> SchemaProbe {
+    SchemaProbe { query: SCHEMA.into(), before: "1".into(), after: "2".into(), may_stay: false }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,8 +145,8 @@ pub enum Do {
     Quiet,
     Backup,
     Prove,
-    Shut,
-    Mint,
+    LockOut,
+    CreateLogin,
     Admit,
     Close,
     Open,
@@ -189,11 +189,11 @@ impl Rollout {
                 Do::Quiet => Action::ProveNoWriters(action),
                 Do::Backup => Action::Backup(action),
                 Do::Prove => Action::ProveBackup(action),
-                Do::Shut => Action::ShutDoor(action),
-                Do::Mint => Action::MintCredential(action),
-                Do::Admit => Action::AdmitHolder(action),
+                Do::LockOut => Action::LockOut(action),
+                Do::CreateLogin => Action::CreateLogin(action),
+                Do::Admit => Action::AdmitMigration(action),
                 Do::Close => Action::CloseGrant(action),
-                Do::Open => Action::OpenDoor(action),
+                Do::Open => Action::Unlock(action),
                 Do::Restore => Action::RestoreDatabase(action),
             },
             targets: Arc::new(Targets {
@@ -204,7 +204,7 @@ impl Rollout {
             inputs: self.inputs.clone(),
             captured: if what == Do::Open { self.captured.clone() } else { None },
             grants: self.grants.clone(),
-            owes: None,
+            makes_change: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
             expected: None,
@@ -217,7 +217,7 @@ impl Rollout {
         let done = match adapter.precheck(&work).await {
             Precheck::AlreadyDone(done) => done,
             Precheck::Ready { captured } => {
-                if what == Do::Shut {
+                if what == Do::LockOut {
                     self.captured = Some(captured);
                 }
                 adapter.perform(&work).await.unwrap_or_else(|failure| panic!("{what:?}: {failure}"));
@@ -243,7 +243,7 @@ pub async fn refused(adapter: &dyn DatabaseAdapter, work: &Work) -> String {
 }
 
 /// A process that works one file by statements it is told, one a line; it can be frozen in between.
-pub struct Holder {
+pub struct SqlProcess {
     child: Child,
     told: ChildStdin,
     answers: BufReader<ChildStdout>,
@@ -262,7 +262,7 @@ for line in sys.stdin:
         print('error ' + str(error), flush=True)
 ";
 
-impl Holder {
+impl SqlProcess {
     pub fn open(file: &Path) -> Self {
         let mut child = Command::new("python3")
             .args(["-c", PROGRAM])
@@ -272,9 +272,9 @@ impl Holder {
             .spawn()
             .expect("python3 is not installed: apt-get install python3 (tests/run does it)");
         let (told, answers) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        let mut holder = Self { child, told, answers };
-        assert_eq!(holder.answer(), "open");
-        holder
+        let mut process = Self { child, told, answers };
+        assert_eq!(process.answer(), "open");
+        process
     }
 
     pub fn pid(&self) -> u32 {
@@ -312,7 +312,7 @@ impl Holder {
     }
 }
 
-impl Drop for Holder {
+impl Drop for SqlProcess {
     fn drop(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();

@@ -2,11 +2,11 @@
 
 use super::bed::*;
 use lockkeeper_agent::host::{Postcheck, Precheck};
-use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::judge::Judgement};
+use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::schema_state::SchemaState};
 use secrecy::ExposeSecret;
 
 #[tokio::test]
-async fn a_whole_rollout_gives_the_holder_a_file_of_its_own() {
+async fn a_whole_rollout_gives_the_migrating_node_a_file_of_its_own() {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
@@ -19,14 +19,14 @@ async fn a_whole_rollout_gives_the_holder_a_file_of_its_own() {
     rollout.step(&adapter, "n1", Do::Backup, token(12)).await;
     let proof = rollout.step(&adapter, "n1", Do::Prove, token(13)).await;
     assert!(proof.evidence.contains("3 tables, 5 rows"), "{}", proof.evidence);
-    let shut = rollout.step(&adapter, "n1", Do::Shut, token(14)).await;
-    assert!(shut.evidence.contains("nothing was written since the backup"), "{}", shut.evidence);
+    let lockout = rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
+    assert!(lockout.evidence.contains("nothing was written since the backup"), "{}", lockout.evidence);
     assert_eq!(bed.current(), None);
-    rollout.step(&adapter, "n2", Do::Mint, token(20)).await;
+    rollout.step(&adapter, "n2", Do::CreateLogin, token(20)).await;
     let admitted = rollout.step(&adapter, "n1", Do::Admit, token(20)).await;
     let path = admitted.outputs["database.main.path"].clone();
-    let work = rollout.work("n2", Do::Mint, token(20));
-    let values = adapter.holder_values(&work).await.unwrap();
+    let work = rollout.work("n2", Do::CreateLogin, token(20));
+    let values = adapter.migration_values(&work).await.unwrap();
     assert_eq!(values["database.main.path"].expose_secret(), path);
     let busy = adapter.before_start("").await.unwrap();
     assert_eq!((busy.busy.len(), busy.schema), (2, None), "{:?}", busy.busy);
@@ -36,11 +36,11 @@ async fn a_whole_rollout_gives_the_holder_a_file_of_its_own() {
         busy.busy
     );
     assert!(bed.file("main.db.fenced").exists() && !bed.file("main.db").exists());
-    assert_eq!(adapter.judge(&probe(), false).await.unwrap().0, Judgement::AsBefore);
-    let mut tool = Holder::open(path.as_ref());
+    assert_eq!(adapter.schema_state(&probe(), false).await.unwrap().0, SchemaState::AsBefore);
+    let mut tool = SqlProcess::open(path.as_ref());
     tool.run("update schema set version = '2'");
     drop(tool);
-    assert_eq!(adapter.judge(&probe(), true).await.unwrap().0, Judgement::Finished);
+    assert_eq!(adapter.schema_state(&probe(), true).await.unwrap().0, SchemaState::Finished);
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
     let closed = rollout.step(&adapter, "n1", Do::Close, token(20)).await;
     assert_eq!(closed.outputs["judge.main"], "2");
@@ -59,14 +59,20 @@ async fn every_act_twice_is_the_same_as_once() {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    let order =
-        [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14), (Do::Admit, 20), (Do::Close, 20), (Do::Open, 30)];
+    let order = [
+        (Do::Backup, 12),
+        (Do::Prove, 13),
+        (Do::LockOut, 14),
+        (Do::Admit, 20),
+        (Do::Close, 20),
+        (Do::Open, 30),
+    ];
     for (what, index) in order {
         let work = rollout.work("n1", what, token(index));
         let Precheck::Ready { captured } = adapter.precheck(&work).await else {
             panic!("{what:?} is not ready")
         };
-        if what == Do::Shut {
+        if what == Do::LockOut {
             rollout.captured = Some(captured);
         }
         adapter.perform(&work).await.unwrap();
@@ -88,25 +94,26 @@ async fn undo_before_any_grant_gives_the_first_file_back() {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1");
-    rollout.step(&adapter, "n1", Do::Shut, token(14)).await;
+    rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
     let opened = rollout.step(&adapter, "n1", Do::Open, token(15)).await;
     assert_eq!(opened.read_back, rollout.captured);
     assert_eq!(bed.current().as_deref(), Some("main.db"));
 }
 
 #[tokio::test]
-async fn undo_before_the_door_was_shut_finds_nothing_to_give_back() {
+async fn undo_before_the_lockout_finds_nothing_to_give_back() {
     let bed = Bed::new();
     let adapter = bed.adapter();
-    let mut shut = Rollout::new("c-1");
-    let Precheck::Ready { captured } = adapter.precheck(&shut.work("n1", Do::Shut, token(9))).await else {
+    let mut lockout = Rollout::new("c-1");
+    let Precheck::Ready { captured } = adapter.precheck(&lockout.work("n1", Do::LockOut, token(9))).await
+    else {
         panic!("not ready")
     };
-    shut.captured = Some(captured.clone());
-    assert_eq!(shut.step(&adapter, "n1", Do::Open, token(10)).await.read_back, Some(captured));
+    lockout.captured = Some(captured.clone());
+    assert_eq!(lockout.step(&adapter, "n1", Do::Open, token(10)).await.read_back, Some(captured));
     std::fs::remove_file(bed.file("current")).unwrap();
     assert!(matches!(
-        adapter.precheck(&shut.work("n1", Do::Open, token(11))).await,
+        adapter.precheck(&lockout.work("n1", Do::Open, token(11))).await,
         Precheck::Mismatch { .. }
     ));
 }
@@ -117,9 +124,9 @@ async fn a_second_rollout_goes_on_from_the_granted_file() {
     let adapter = bed.adapter();
     for (index, version) in [(20, "2"), (40, "3")] {
         let mut rollout = Rollout::new("c-1").granted("n2", token(index));
-        rollout.step(&adapter, "n1", Do::Shut, token(index - 1)).await;
+        rollout.step(&adapter, "n1", Do::LockOut, token(index - 1)).await;
         let admitted = rollout.step(&adapter, "n1", Do::Admit, token(index)).await;
-        let mut tool = Holder::open(admitted.outputs["database.main.path"].as_ref());
+        let mut tool = SqlProcess::open(admitted.outputs["database.main.path"].as_ref());
         tool.run(&format!("update schema set version = '{version}'"));
         drop(tool);
         rollout.step(&adapter, "n1", Do::Close, token(index)).await;

@@ -15,8 +15,8 @@ async fn a_lock_lives_at_most_as_long_as_a_process_has_the_file_open() {
     bed.sql(&file, "create table schema_migrations (version uint64, dirty bool)");
     bed.sql(&file, "insert into schema_migrations values (7, 1)");
     let tools = |seen: &ForeignLocks| seen.locks.iter().map(|l| (l.tool, l.life)).collect::<Vec<_>>();
-    let mut holder = Holder::open(&bed.file(&file));
-    holder.run("select count(*) from record");
+    let mut owner = SqlProcess::open(&bed.file(&file));
+    owner.run("select count(*) from record");
     let seen = adapter.foreign_locks().await.unwrap();
     assert_eq!(
         tools(&seen),
@@ -24,7 +24,7 @@ async fn a_lock_lives_at_most_as_long_as_a_process_has_the_file_open() {
         "{seen:?}"
     );
     assert!(
-        seen.locks[0].proof.contains(&format!("session {}", holder.pid())) && seen.locks[0].sql.is_empty(),
+        seen.locks[0].proof.contains(&format!("session {}", owner.pid())) && seen.locks[0].sql.is_empty(),
         "{seen:?}"
     );
     // Whoever came long after a lock was taken does not hold it.
@@ -35,7 +35,7 @@ async fn a_lock_lives_at_most_as_long_as_a_process_has_the_file_open() {
         [(Tool::Liquibase, Life::Dead), (Tool::GolangMigrate, Life::Unknown)],
         "{seen:?}"
     );
-    drop(holder);
+    drop(owner);
     let seen = adapter.foreign_locks().await.unwrap();
     assert_eq!(tools(&seen), [(Tool::Liquibase, Life::Dead), (Tool::GolangMigrate, Life::Dead)], "{seen:?}");
     // What a person is told to run leaves no lock.

@@ -10,7 +10,7 @@ async fn only_who_wrote_nothing_that_stayed_left_the_file_untouched() {
     for (what, value) in [("query", SCHEMA), ("before", "1"), ("after", "2")] {
         rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
     }
-    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+    for (what, index) in [(Do::LockOut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&adapter, "n1", what, token(index)).await;
     }
     for (index, sql, untouched) in [
@@ -21,7 +21,7 @@ async fn only_who_wrote_nothing_that_stayed_left_the_file_untouched() {
     ] {
         rollout = rollout.granted("n2", token(index));
         let admitted = rollout.step(&adapter, "n1", Do::Admit, token(index)).await;
-        let mut tool = Holder::open(admitted.outputs["database.main.path"].as_ref());
+        let mut tool = SqlProcess::open(admitted.outputs["database.main.path"].as_ref());
         sql.split("; ").for_each(|one| tool.run(one));
         drop(tool);
         let left = rollout.step(&adapter, "n1", Do::Close, token(index)).await.outputs["judge.main"].clone();

@@ -9,11 +9,11 @@ async fn touched() -> (Bed, Rollout, PathBuf) {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&adapter, "n1", Do::Shut, token(11)).await;
+    rollout.step(&adapter, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&adapter, "n1", Do::Backup, token(12)).await;
     rollout.step(&adapter, "n1", Do::Prove, token(13)).await;
     let admitted = rollout.step(&adapter, "n1", Do::Admit, token(20)).await;
-    let mut tool = Holder::open(admitted.outputs["database.main.path"].as_ref());
+    let mut tool = SqlProcess::open(admitted.outputs["database.main.path"].as_ref());
     tool.run("delete from record");
     drop(tool);
     rollout.step(&adapter, "n1", Do::Close, token(20)).await;
@@ -54,14 +54,14 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     let adapter = bed.adapter();
     let captured = rollout.captured.clone();
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
-    for (what, index) in [(Do::Quiet, 31), (Do::Shut, 32)] {
+    for (what, index) in [(Do::Quiet, 31), (Do::LockOut, 32)] {
         rollout.step(&adapter, "n1", what, token(index)).await;
     }
     let restored = rollout.step(&adapter, "n1", Do::Restore, token(33)).await;
     assert_eq!(restored.outputs["judge.main"], "1", "{}", restored.evidence);
     let mut rollout = rollout.granted("n3", token(40));
     let admitted = rollout.step(&adapter, "n1", Do::Admit, token(40)).await;
-    let mut tool = Holder::open(admitted.outputs["database.main.path"].as_ref());
+    let mut tool = SqlProcess::open(admitted.outputs["database.main.path"].as_ref());
     tool.run("update schema set version = '2'");
     drop(tool);
     let closed = rollout.step(&adapter, "n1", Do::Close, token(40)).await;

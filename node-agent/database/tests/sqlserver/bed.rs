@@ -5,7 +5,7 @@ use super::{
     world::World,
 };
 use crate::{certificates::certificates, steps::*};
-use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, DatabaseTls, Door, Engine, SecretRef};
+use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, DatabaseTls, Engine, LockoutMethod, SecretRef};
 use lockkeeper_database::{DatabaseAdapter as _, Means, engines::sqlserver::SqlServer};
 use rustls::ServerConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
@@ -56,13 +56,13 @@ impl Bed {
                 password: SecretRef("lockkeeper-secret".into()),
             }),
             tls: Some(DatabaseTls { ca: ca.display().to_string(), any_name: false }),
-            door: Door::Login,
+            lockout: LockoutMethod::Login,
             owner: String::new(),
             infrastructure: Vec::new(),
             access: Default::default(),
             backups: home.path().join("backups").display().to_string(),
             executors: Vec::new(),
-            way_back: lockkeeper_core::cluster::WayBack::Dump,
+            backup_method: lockkeeper_core::cluster::BackupMethod::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),

@@ -109,7 +109,7 @@ impl Script for WithClients {
 
     fn log_out(&self, session: u32) {
         let (mut state, mut world) = (self.state(), self.world.lock().unwrap());
-        state.turn.take_if(|holder| *holder == session);
+        state.turn.take_if(|owner| *owner == session);
         world.sessions.retain(|row| row[0] != session.to_string());
     }
 }

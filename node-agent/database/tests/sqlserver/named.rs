@@ -1,6 +1,6 @@
 //! Named instances, with a scripted SQL Server Browser.
 
-use super::{bed::Bed, door::granted};
+use super::{bed::Bed, lockout::granted};
 use crate::steps::*;
 use lockkeeper_database::DatabaseAdapter as _;
 use secrecy::ExposeSecret as _;
@@ -38,7 +38,8 @@ async fn a_named_instance_is_found_by_the_browser_and_may_change_its_port() {
     // The fencing table knows the server with its port.
     let mut rollout = granted(&bed).await;
     bed.spec.instances = vec![r"127.0.0.1\UWM".into()];
-    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let values =
+        bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
     let told = ["server", "host", "port"].map(|key| values[&format!("credential.{key}")].expose_secret());
     assert_eq!(told, [r"127.0.0.1\UWM", "127.0.0.1", port.as_str()]);
     bed.world().address = r"DB1\UWM:50999".into();

@@ -1,6 +1,6 @@
 //! A server that other applications use too.
 
-use super::{bed::Bed, door::granted};
+use super::{bed::Bed, lockout::granted};
 use crate::steps::*;
 use lockkeeper_database::DatabaseAdapter as _;
 
@@ -35,10 +35,10 @@ pub async fn a_neighbours_backup_job_survives_an_upgrade_and_its_rollback() {
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     for (member, what, at) in [
         ("n1", Do::Quiet, 10),
-        ("n1", Do::Shut, 11),
+        ("n1", Do::LockOut, 11),
         ("n1", Do::Backup, 12),
         ("n1", Do::Prove, 13),
-        ("n2", Do::Mint, 20),
+        ("n2", Do::CreateLogin, 20),
         ("n1", Do::Admit, 20),
         ("n1", Do::Close, 20),
         ("n1", Do::Restore, 33),
@@ -53,7 +53,7 @@ pub async fn a_neighbours_backup_job_survives_an_upgrade_and_its_rollback() {
 #[tokio::test(flavor = "multi_thread")]
 async fn during_the_migration_only_a_session_that_reaches_into_the_database_is_ended() {
     let bed = shared();
-    let work = granted(&bed).await.work("n2", Do::Mint, token(20));
+    let work = granted(&bed).await.work("n2", Do::CreateLogin, token(20));
     neighbours_arrive(&bed);
     // The backup job goes through all databases.
     bed.world().uses.push(("61".into(), "appdb".into()));

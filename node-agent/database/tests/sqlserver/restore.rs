@@ -16,10 +16,10 @@ async fn touched() -> (Bed, Rollout, PathBuf) {
 pub async fn touch(bed: Bed) -> (Bed, Rollout, PathBuf) {
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.world().shelf.write("appdb", "half migrated");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
@@ -108,7 +108,7 @@ async fn nothing_is_restored_from_a_refused_backup() {
     }
     std::fs::write(&proof, &text).unwrap();
     let mut open = rollout.clone().granted("n2", token(35));
-    open.step(&bed.adapter("n2"), "n2", Do::Mint, token(35)).await;
+    open.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(35)).await;
     open.step(&executor, "n1", Do::Admit, token(35)).await;
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Restore, token(36))).await.code, "LK5206");
     assert_eq!(bed.world().shelf.names(), "appdb");

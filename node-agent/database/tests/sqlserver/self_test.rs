@@ -2,8 +2,8 @@
 
 use super::{bed::Bed, clients::WithClients};
 use crate::{self_test::*, tsql::faults};
-use lockkeeper_core::cluster::{DatabaseSpec, WayBack};
-use lockkeeper_database::self_test::Outcome;
+use lockkeeper_core::cluster::{BackupMethod, DatabaseSpec};
+use lockkeeper_database::self_test::CheckOutcome;
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -29,7 +29,7 @@ fn state(bed: &Bed, script: &WithClients) -> String {
 async fn it_passes_with_either_backup_method_in_statements_that_the_vendors_parsers_take() {
     let (bed, script) = bed();
     let before = state(&bed, &script);
-    let by_snapshot = DatabaseSpec { way_back: WayBack::Snapshot, ..bed.spec.clone() };
+    let by_snapshot = DatabaseSpec { backup_method: BackupMethod::Snapshot, ..bed.spec.clone() };
     let (one, other) = tokio::join!(run(&bed.spec, PathBuf::new()), run(&by_snapshot, PathBuf::new()));
     assert_passed(&one);
     assert_passed(&other);
@@ -78,7 +78,7 @@ async fn a_server_that_behaves_otherwise_fails_the_check_that_shows_it() {
                 (fault == 0, fault == 1, fault == 2);
         }
         let section = watched(&bed.spec, PathBuf::new(), at(check, Then::Interrupt)).await.unwrap();
-        let failed = section.checks.iter().filter(|check| check.outcome == Outcome::Failed);
+        let failed = section.checks.iter().filter(|check| check.outcome == CheckOutcome::Failed);
         assert_eq!(Vec::from_iter(failed.map(|check| (check.name, check.code.as_str()))), [(check, code)]);
         assert_eq!(section.missing_privileges == ["sysadmin"], fault == 2);
     }

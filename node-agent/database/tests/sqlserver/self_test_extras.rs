@@ -8,7 +8,7 @@ use super::{
     world::{Reply, World},
 };
 use crate::{self_test::*, tsql::faults};
-use lockkeeper_database::self_test::{Extras, Outcome, Section};
+use lockkeeper_database::self_test::{CheckOutcome, Extras, Section};
 use std::{
     collections::BTreeSet,
     path::PathBuf,
@@ -187,7 +187,7 @@ async fn jobs_and_both_kinds_of_replication_pass_and_leave_nothing() {
     let before = script.state();
     let section = tested(&bed, BOTH).await;
     let last = ["unlock", "jobs", "merge-replication", "transactional-replication", "clean-up"];
-    assert!(with(&section, Outcome::Passed).ends_with(&last), "{section:#?}");
+    assert!(with(&section, CheckOutcome::Passed).ends_with(&last), "{section:#?}");
     assert_eq!(script.state(), before);
     // Three merges or one delivery, for each of four switches.
     assert_eq!(script.model().topology.carrier.starts, 4 * 3 + 4);
@@ -204,9 +204,9 @@ async fn a_server_without_agent_or_distributor_is_not_set_up() {
     let (bed, script) = bed();
     script.model().no_distributor = true;
     let section = tested(&bed, BOTH).await;
-    assert_eq!(with(&section, Outcome::NotTried), BOTH.checks()[1..], "{section:#?}");
+    assert_eq!(with(&section, CheckOutcome::NotTried), BOTH.checks()[1..], "{section:#?}");
     script.model().no_agent = true;
-    assert_eq!(with(&tested(&bed, BOTH).await, Outcome::NotTried), BOTH.checks());
+    assert_eq!(with(&tested(&bed, BOTH).await, CheckOutcome::NotTried), BOTH.checks());
     assert!(!script.clients.state().heard.iter().any(|batch| batch.contains("sp_replicationdboption")));
 }
 
@@ -217,8 +217,8 @@ async fn a_job_that_runs_unseen_and_a_row_that_never_arrives_are_noticed() {
     script.model().hides_runs = true;
     script.model().drops_rows = true;
     let section = tested(&bed, BOTH).await;
-    assert_eq!(with(&section, Outcome::Failed), BOTH.checks(), "{section:#?}");
-    for check in section.checks.iter().filter(|check| check.outcome == Outcome::Failed) {
+    assert_eq!(with(&section, CheckOutcome::Failed), BOTH.checks(), "{section:#?}");
+    for check in section.checks.iter().filter(|check| check.outcome == CheckOutcome::Failed) {
         assert!(check.code == "LK7036" && check.text.contains("<host> has lost its way"), "{check:?}");
     }
     assert_eq!(script.state(), before);
@@ -239,6 +239,6 @@ async fn the_next_run_removes_the_jobs_and_the_publication_of_one_that_was_kille
     }
     assert_eq!(script.model().jobs().len(), 4);
     let next = watched(&bed.spec, PathBuf::new(), at("leftovers", Then::Interrupt)).await.unwrap();
-    assert_eq!(next.outcome("leftovers"), Some(Outcome::Passed), "{next:#?}");
+    assert_eq!(next.outcome("leftovers"), Some(CheckOutcome::Passed), "{next:#?}");
     assert_eq!(script.state(), before);
 }

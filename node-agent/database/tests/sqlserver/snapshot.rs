@@ -7,12 +7,12 @@ use super::{
 };
 use crate::steps::*;
 use lockkeeper_agent::host::Precheck;
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 use lockkeeper_database::DatabaseAdapter as _;
 
 pub fn by_snapshot() -> Bed {
     let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Snapshot;
+    bed.spec.backup_method = BackupMethod::Snapshot;
     bed
 }
 

@@ -1,6 +1,6 @@
 //! A migration that runs as sysadmin, by consent.
 
-use super::{bed::Bed, door::granted};
+use super::{bed::Bed, lockout::granted};
 use crate::steps::*;
 use lockkeeper_database::{DatabaseAdapter as _, DatabaseCode};
 
@@ -20,7 +20,7 @@ pub async fn the_role_and_the_service_login_last_for_one_attempt() {
     bed.world().connect("61", "lk_main_1_20", "Configuration Manager", &[]);
     bed.world().connect("62", "app", "service", &["appdb"]);
     bed.world().connect("63", "app", "import", &["payroll"]);
-    bed.adapter("n2").watch(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    bed.adapter("n2").watch(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
 
     // The tool made its login the owner of a database.
     bed.world().errors.push(("drop login".into(), 15174));
@@ -42,13 +42,13 @@ async fn without_consent_nobody_gets_the_role() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_migration_account_gets_the_role_also_after_an_interruption() {
     let (mut bed, account) = (consenting(), r"FIRM\two");
-    bed.spec.access.holders.insert("n2".parse().unwrap(), account.into());
+    bed.spec.access.migration_accounts.insert("n2".parse().unwrap(), account.into());
     bed.world().logins.insert(account.into(), true);
     bed.world().accounts.push(account.into());
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::LockOut, token(14)).await;
+    rollout.step(&bed.adapter("n2"), "n2", Do::CreateLogin, token(20)).await;
     bed.world().errors.push((format!("[{account}] enable"), 1222));
     act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await;
     bed.world().errors.clear();
@@ -62,9 +62,9 @@ async fn a_migration_account_gets_the_role_also_after_an_interruption() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tool_that_enables_another_login_fails_the_attempt() {
     let bed = consenting();
-    let work = granted(&bed).await.work("n2", Do::Mint, token(20));
+    let work = granted(&bed).await.work("n2", Do::CreateLogin, token(20));
     bed.world().logins.insert("reporting".into(), false);
-    assert_eq!(bed.adapter("n2").watch(&work).await.unwrap_err().code, DatabaseCode::DoorLeaks);
+    assert_eq!(bed.adapter("n2").watch(&work).await.unwrap_err().code, DatabaseCode::LockoutLeaks);
 }
 
 #[tokio::test(flavor = "multi_thread")]

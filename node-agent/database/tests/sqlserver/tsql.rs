@@ -1,7 +1,8 @@
 //! Microsoft's parsers take every statement that the adapter sends, and would not take a wrong one.
 
 use super::{
-    backup, bed::Bed, door, holders, neighbours, restore, snapshot, switched, sysadmin, trial, world::heard,
+    backup, bed::Bed, lockout, migration_accounts, neighbours, restore, snapshot, switched, sysadmin, trial,
+    world::heard,
 };
 use crate::tsql::faults;
 use lockkeeper_database::DatabaseAdapter as _;
@@ -25,13 +26,13 @@ async fn by_day(bed: Bed) {
 /// Everything is heard here, whichever other tests run: a night with each kind of end.
 #[test]
 fn the_vendors_parsers_take_every_statement() {
-    door::one_holder_gets_in_and_everything_is_given_back();
-    door::what_the_tool_made_stays_usable_when_its_login_goes();
-    door::a_group_is_kept_out_without_its_members();
+    lockout::one_migrating_node_gets_in_and_everything_is_given_back();
+    lockout::what_the_tool_made_stays_usable_when_its_login_goes();
+    lockout::a_group_is_kept_out_without_its_members();
     backup::a_backup_is_taken_and_restored_beside_as_the_manual_says();
     restore::a_touched_database_is_what_it_was_and_the_failed_one_is_kept();
     snapshot::a_touched_database_is_reverted_and_nothing_is_copied();
-    holders::only_the_account_of_the_elected_member_gets_in_and_it_is_kept();
+    migration_accounts::only_the_account_of_the_elected_member_gets_in_and_it_is_kept();
     neighbours::a_neighbours_backup_job_survives_an_upgrade_and_its_rollback();
     sysadmin::the_role_and_the_service_login_last_for_one_attempt();
     switched::replication_is_dropped_when_all_has_arrived_and_created_again();

@@ -67,7 +67,7 @@ pub struct World {
     pub topology: Option<super::topology::Seat>,
     /// Whether a session that asks for its own number is listed from then on.
     pub shows_own_session: bool,
-    ledger: BTreeMap<String, Vec<Row>>,
+    fencing_table: BTreeMap<String, Vec<Row>>,
     made: bool,
 }
 
@@ -215,14 +215,14 @@ impl World {
         if sql.contains("sysmergesubscriptions") {
             return self.by_itself.clone();
         }
-        self.ledger_rows(sql)
+        self.fencing_rows(sql)
     }
 
     /// Rows of a table of the ledger, with the columns that the adapter wants of it.
-    fn ledger_rows(&self, sql: &str) -> Vec<Vec<String>> {
+    fn fencing_rows(&self, sql: &str) -> Vec<Vec<String>> {
         if sql.starts_with("select detail from lockkeeper.dbo.audit_1") {
             let rollout = sql.split("rollout = ").nth(1).unwrap().split(' ').next().unwrap();
-            let rows = self.ledger.get("audit_1").into_iter().flatten();
+            let rows = self.fencing_table.get("audit_1").into_iter().flatten();
             let newest = rows.rev().find(|row| row["rollout"] == rollout && sql.contains(&row["name"]));
             return newest.map(|row| vec![row["detail"].clone()]).into_iter().collect();
         }
@@ -234,7 +234,7 @@ impl World {
         ];
         let asked = |table: &str| sql.contains(&format!("from lockkeeper.dbo.{table} where name = "));
         let Some((table, columns)) = tables.iter().find(|(table, _)| asked(table)) else { return Vec::new() };
-        let rows = self.ledger.get(*table).into_iter().flatten();
+        let rows = self.fencing_table.get(*table).into_iter().flatten();
         rows.map(|row| columns.iter().map(|column| row[*column].clone()).collect()).collect()
     }
 
@@ -244,7 +244,7 @@ impl World {
             let values: Vec<&str> = insert.split_once("values (").unwrap().1.split(", ").collect();
             let detail = detail.strip_suffix("')").unwrap().replace("''", "'");
             let row = [("name", values[0]), ("rollout", values[4]), ("detail", &detail)];
-            self.ledger
+            self.fencing_table
                 .entry("audit_1".into())
                 .or_default()
                 .push(row.map(|(key, value)| (key.into(), value.into())).into());
@@ -259,7 +259,7 @@ impl World {
         let row: Row = columns.split(", ").map(str::to_owned).zip(values).collect();
         let key: &[&str] =
             if table == "upgrade_grant_1" { &["grp", "generation", "idx"] } else { &["name", "grp"] };
-        let rows = self.ledger.entry(table.to_owned()).or_default();
+        let rows = self.fencing_table.entry(table.to_owned()).or_default();
         rows.retain(|old| key.iter().any(|column| old.get(*column) != row.get(*column)));
         rows.push(row);
     }

@@ -45,7 +45,7 @@ struct Upgrader {
 
 impl Upgrader {
     async fn start(ground: &Ground<'_>, who: &str, work: &Work) -> Self {
-        let values = (ground.adapter)(who).holder_values(work).await.unwrap();
+        let values = (ground.adapter)(who).migration_values(work).await.unwrap();
         let value = |key: &str| values[&format!("credential.{key}")].expose_secret().to_owned();
         let tried = ground.home.join(format!("{who}.tried"));
         let process = Command::new("setsid")
@@ -87,7 +87,7 @@ impl Drop for Upgrader {
 
 async fn admitted(ground: &Ground<'_>, who: &str, at: u64) -> Rollout {
     let mut rollout = Rollout::new("c-1").granted(who, token(at));
-    rollout.step(&*(ground.adapter)(who), who, Do::Mint, token(at)).await;
+    rollout.step(&*(ground.adapter)(who), who, Do::CreateLogin, token(at)).await;
     rollout.step(&*(ground.adapter)("n1"), "n1", Do::Admit, token(at)).await;
     rollout
 }
@@ -98,15 +98,15 @@ pub async fn drill(ground: &Ground<'_>) {
         (ground.ask)(&format!("select count(*) from landed where who like '{who}%'")).parse().unwrap()
     };
     let executor = (ground.adapter)("n1");
-    Rollout::new("c-1").step(&*executor, "n1", Do::Shut, token(14)).await;
+    Rollout::new("c-1").step(&*executor, "n1", Do::LockOut, token(14)).await;
     let mut first = admitted(ground, "n2", 20).await;
-    let frozen = Upgrader::start(ground, "n2", &first.work("n2", Do::Mint, token(20))).await;
+    let frozen = Upgrader::start(ground, "n2", &first.work("n2", Do::CreateLogin, token(20))).await;
     wait_for("the first upgrader writes", || landed("n2") > 5);
     frozen.signal(Signal::STOP);
     first.step(&*executor, "n1", Do::Close, token(20)).await;
 
     let mut second = admitted(ground, "n3", 40).await;
-    let works = Upgrader::start(ground, "n3", &second.work("n3", Do::Mint, token(40))).await;
+    let works = Upgrader::start(ground, "n3", &second.work("n3", Do::CreateLogin, token(40))).await;
     wait_for("the second upgrader writes", || landed("n3") > 5);
     let (by_new, by_open, before) = (frozen.count(""), frozen.count(".open"), landed("n2"));
     frozen.signal(Signal::CONT);

@@ -10,16 +10,16 @@ use std::{
 /// `reporting` holds a lock that `migration` needs; `run` executes a statement as an administrator.
 pub async fn is_named_and_ended_as_advised(
     rollout: &Rollout,
-    holder: &dyn DatabaseAdapter,
+    migrator: &dyn DatabaseAdapter,
     migration: &mut Command,
     run: impl Fn(&str) -> String,
 ) {
-    let work = rollout.work("n2", Do::Mint, token(20));
-    assert_eq!(holder.lock_wait(&work).await.unwrap(), None, "nobody waits yet");
+    let work = rollout.work("n2", Do::CreateLogin, token(20));
+    assert_eq!(migrator.lock_wait(&work).await.unwrap(), None, "nobody waits yet");
     let mut migration = migration.stdout(Stdio::null()).spawn().unwrap();
     let named = async {
         loop {
-            if let Some(blocked) = holder.lock_wait(&work).await.unwrap() {
+            if let Some(blocked) = migrator.lock_wait(&work).await.unwrap() {
                 break blocked;
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -32,5 +32,5 @@ pub async fn is_named_and_ended_as_advised(
     );
     run(blocked.remedy.split_once(": ").unwrap().1);
     assert!(migration.wait().unwrap().success());
-    assert_eq!(holder.lock_wait(&work).await.unwrap(), None);
+    assert_eq!(migrator.lock_wait(&work).await.unwrap(), None);
 }

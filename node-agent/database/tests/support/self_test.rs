@@ -4,7 +4,7 @@ use crate::steps::{Direct, Suffixed, main_database};
 use lockkeeper_core::cluster::DatabaseSpec;
 use lockkeeper_database::{
     Means, dispatch,
-    self_test::{Extras, Observer, Outcome, Section},
+    self_test::{CheckOutcome, Extras, Observer, Section},
 };
 use std::{
     path::PathBuf,
@@ -85,14 +85,14 @@ pub fn at(check: &'static str, then: Then) -> impl Fn(&str) -> Then {
 }
 
 /// The names of the checks that ended so.
-pub fn with(section: &Section, outcome: Outcome) -> Vec<&'static str> {
+pub fn with(section: &Section, outcome: CheckOutcome) -> Vec<&'static str> {
     section.checks.iter().filter(|check| check.outcome == outcome).map(|check| check.name).collect()
 }
 
 #[track_caller]
 pub fn assert_passed(section: &Section) {
     let all = "connect privileges leftovers scratch end-session lockout backup verification temporary-login restore unlock clean-up";
-    assert_eq!(with(section, Outcome::Passed).join(" "), all, "{section:#?}");
+    assert_eq!(with(section, CheckOutcome::Passed).join(" "), all, "{section:#?}");
 }
 
 /// Each way of ending early leaves the server as `state` read it before: by itself, or after the next run.
@@ -100,14 +100,14 @@ pub async fn nothing_stays_after_an_early_end(spec: &DatabaseSpec, bin: PathBuf,
     let before = state();
     let interrupted = watched(spec, bin.clone(), at("lockout", Then::Interrupt)).await.unwrap();
     let skipped = ["backup", "verification", "temporary-login", "restore", "unlock"];
-    assert_eq!(with(&interrupted, Outcome::NotTried), skipped, "{interrupted:#?}");
-    assert_eq!(interrupted.outcome("clean-up"), Some(Outcome::Passed), "{interrupted:#?}");
+    assert_eq!(with(&interrupted, CheckOutcome::NotTried), skipped, "{interrupted:#?}");
+    assert_eq!(interrupted.outcome("clean-up"), Some(CheckOutcome::Passed), "{interrupted:#?}");
     assert_eq!(state(), before);
 
     assert!(watched(spec, bin.clone(), at("unlock", Then::Kill)).await.is_none());
     assert_ne!(state(), before);
     let next = watched(spec, bin, at("leftovers", Then::Interrupt)).await.unwrap();
-    assert_eq!(next.outcome("leftovers"), Some(Outcome::Passed), "{next:#?}");
+    assert_eq!(next.outcome("leftovers"), Some(CheckOutcome::Passed), "{next:#?}");
     assert_eq!(state(), before);
 }
 
@@ -117,7 +117,7 @@ pub async fn a_refusal_is_masked(spec: &DatabaseSpec, bin: PathBuf) {
     spec.admin.as_mut().unwrap().password.0 = "wrong-password".into();
     let refused = run(&spec, bin).await;
     assert_eq!((refused.checks[0].name, refused.checks[0].code.as_str()), ("connect", "LK5217"));
-    assert_eq!(with(&refused, Outcome::Passed), [""; 0]);
+    assert_eq!(with(&refused, CheckOutcome::Passed), [""; 0]);
     let report = serde_json::to_string(&refused).unwrap();
     for word in ["wrong-password", "127.0.0.1", "lockkeeper", "appdb"] {
         assert!(!report.contains(word), "{word} is in {report}");

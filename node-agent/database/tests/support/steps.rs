@@ -7,7 +7,7 @@ use lockkeeper_core::{
     ids::{Attempt, ClusterId, DatabaseName, Generation, LogIndex, MemberName, RolloutId, StepId, Token},
     plan::{
         Action, Targets,
-        action::{DatabaseAction, SchemaJudge},
+        action::{DatabaseAction, SchemaProbe},
         trial::BackupChoice,
     },
     rollout::ClientAddress,
@@ -74,8 +74,8 @@ pub enum Do {
     Quiet,
     Backup,
     Prove,
-    Shut,
-    Mint,
+    LockOut,
+    CreateLogin,
     Admit,
     Close,
     Open,
@@ -126,11 +126,11 @@ impl Rollout {
                 Do::Quiet => Action::ProveNoWriters(action),
                 Do::Backup => Action::Backup(action),
                 Do::Prove => Action::ProveBackup(action),
-                Do::Shut => Action::ShutDoor(action),
-                Do::Mint => Action::MintCredential(action),
-                Do::Admit => Action::AdmitHolder(action),
+                Do::LockOut => Action::LockOut(action),
+                Do::CreateLogin => Action::CreateLogin(action),
+                Do::Admit => Action::AdmitMigration(action),
                 Do::Close => Action::CloseGrant(action),
-                Do::Open => Action::OpenDoor(action),
+                Do::Open => Action::Unlock(action),
                 Do::Restore => Action::RestoreDatabase(action),
             },
             targets: Arc::new(Targets {
@@ -141,7 +141,7 @@ impl Rollout {
             inputs: self.inputs.clone(),
             captured: if what == Do::Open { self.captured.clone() } else { None },
             grants: self.grants.clone(),
-            owes: None,
+            makes_change: None,
             permitted: self.permitted.clone(),
             held: Vec::new(),
             expected: None,
@@ -158,12 +158,12 @@ impl Rollout {
     pub async fn admitted(
         &mut self,
         executor: &dyn DatabaseAdapter,
-        holder: &dyn DatabaseAdapter,
+        migrator: &dyn DatabaseAdapter,
     ) -> [String; 2] {
-        self.step(executor, "n1", Do::Shut, token(11)).await;
-        self.step(holder, "n2", Do::Mint, token(20)).await;
+        self.step(executor, "n1", Do::LockOut, token(11)).await;
+        self.step(migrator, "n2", Do::CreateLogin, token(20)).await;
         self.step(executor, "n1", Do::Admit, token(20)).await;
-        let values = holder.holder_values(&self.work("n2", Do::Mint, token(20))).await.unwrap();
+        let values = migrator.migration_values(&self.work("n2", Do::CreateLogin, token(20))).await.unwrap();
         ["credential.user", "credential.password"]
             .map(|key| secrecy::ExposeSecret::expose_secret(&values[key]).to_owned())
     }
@@ -180,7 +180,7 @@ impl Rollout {
         let done = match adapter.precheck(&work).await {
             Precheck::AlreadyDone(done) => done,
             Precheck::Ready { captured } => {
-                if what == Do::Shut {
+                if what == Do::LockOut {
                     self.captured = Some(captured);
                 }
                 adapter.perform(&work).await.map_err(|failure| format!("{what:?}: {failure}"))?;
@@ -262,12 +262,12 @@ pub fn offered(refusal: &Failure) -> Vec<String> {
 }
 
 /// The probe of a rollout from 23 to 26.
-pub fn probe() -> SchemaJudge {
-    SchemaJudge { query: SCHEMA.into(), before: "23".into(), after: "26".into(), may_stay: false }
+pub fn probe() -> SchemaProbe {
+    SchemaProbe { query: SCHEMA.into(), before: "23".into(), after: "26".into(), may_stay: false }
 }
 
 /// The `credential.*` values that the migrating node is given.
-pub async fn credential(holder: &dyn DatabaseAdapter, work: &Work) -> BTreeMap<String, String> {
-    let values = holder.holder_values(work).await.unwrap().into_iter();
+pub async fn credential(migrator: &dyn DatabaseAdapter, work: &Work) -> BTreeMap<String, String> {
+    let values = migrator.migration_values(work).await.unwrap().into_iter();
     values.map(|(key, value)| (key, secrecy::ExposeSecret::expose_secret(&value).to_owned())).collect()
 }

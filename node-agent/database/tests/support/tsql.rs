@@ -12,15 +12,15 @@ pub fn faults(batches: &[String]) -> Option<String> {
     let tests = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests");
     let installed = lockkeeper_kit::files::cache().unwrap().join("bed/venv");
     let script = tests.join("oracle/tsql.sh");
-    let mut judge = Command::new(script)
+    let mut checker = Command::new(script)
         .arg(installed)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    judge.stdin.take().unwrap().write_all(&serde_json::to_vec(batches).unwrap()).unwrap();
-    let ended = judge.wait_with_output().unwrap();
+    checker.stdin.take().unwrap().write_all(&serde_json::to_vec(batches).unwrap()).unwrap();
+    let ended = checker.wait_with_output().unwrap();
     let said = String::from_utf8(ended.stdout).unwrap();
     let counted =
         said.lines().last().is_some_and(|line| line.starts_with(&format!("{} batches, ", batches.len())));

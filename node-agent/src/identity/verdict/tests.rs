@@ -22,29 +22,33 @@ fn values(fate: Fate) -> (Option<String>, Option<String>) {
     }
 }
 
-fn verdict(generation: Fate, hypervisor: (Source, Fate), machine: Fate, card: Fate) -> Verdict {
+fn verdict(generation: Fate, hypervisor: (MachineFact, Fate), machine: Fate, card: Fate) -> IdentityVerdict {
     let (mut sealed, mut now) = (Signals::default(), Signals::default());
     (sealed.vm_generation, now.vm_generation) = values(generation);
     (sealed.machine_id, now.machine_id) = values(machine);
     let pair = values(hypervisor.1);
     match hypervisor.0 {
-        Source::Cloud => (sealed.cloud, now.cloud) = pair,
+        MachineFact::Cloud => (sealed.cloud, now.cloud) = pair,
         _ => (sealed.smbios, now.smbios) = pair,
     }
     let (before, after) = values(card);
     (sealed.macs, now.macs) = (before.into_iter().collect(), after.into_iter().collect());
     let cluster = ClusterId("c".into());
-    compare(&Fingerprint::seal(&cluster, &sealed), &Fingerprint::seal(&cluster, &now), &Source::ALL.into())
+    compare(
+        &Fingerprint::seal(&cluster, &sealed),
+        &Fingerprint::seal(&cluster, &now),
+        &MachineFact::ALL.into(),
+    )
 }
 
-fn word(verdict: &Verdict) -> &'static str {
+fn word(verdict: &IdentityVerdict) -> &'static str {
     match verdict {
-        Verdict::Same(Strength::Strong) => "same",
-        Verdict::Same(Strength::Weak) => "same, weak",
-        Verdict::Tolerated(_) => "tolerated",
-        Verdict::Changed { reverted: false, .. } => "QUARANTINE: another machine",
-        Verdict::Changed { reverted: true, .. } => "QUARANTINE: reverted or cloned",
-        Verdict::Weak(_) => "QUARANTINE until a running peer confirms",
+        IdentityVerdict::Same(Strength::Strong) => "same",
+        IdentityVerdict::Same(Strength::Weak) => "same, weak",
+        IdentityVerdict::Tolerated(_) => "tolerated",
+        IdentityVerdict::Changed { reverted: false, .. } => "QUARANTINE: another machine",
+        IdentityVerdict::Changed { reverted: true, .. } => "QUARANTINE: reverted or cloned",
+        IdentityVerdict::Weak(_) => "QUARANTINE until a running peer confirms",
     }
 }
 
@@ -55,10 +59,10 @@ fn the_whole_table() {
         for smbios in FATES {
             for machine in FATES {
                 for card in FATES {
-                    let found = verdict(generation, (Source::Smbios, smbios), machine, card);
+                    let found = verdict(generation, (MachineFact::Smbios, smbios), machine, card);
                     assert_eq!(
                         word(&found),
-                        word(&verdict(generation, (Source::Cloud, smbios), machine, card)),
+                        word(&verdict(generation, (MachineFact::Cloud, smbios), machine, card)),
                         "the cloud's id counts like the SMBIOS UUID"
                     );
                     let line =
@@ -79,8 +83,11 @@ fn a_source_that_is_not_chosen_neither_accuses_nor_vouches() {
             Signals { smbios: Some(smbios.into()), macs: [mac.to_owned()].into(), ..Signals::default() };
         Fingerprint::seal(&cluster, &signals)
     };
-    let only_cards = [Source::Macs].into();
-    assert_eq!(compare(&seal("a", "m"), &seal("b", "m"), &only_cards), Verdict::Same(Strength::Weak));
-    assert!(matches!(compare(&seal("a", "m"), &seal("a", "n"), &only_cards), Verdict::Weak(_)));
-    assert!(matches!(compare(&seal("a", "m"), &seal("a", "n"), &Source::ALL.into()), Verdict::Tolerated(_)));
+    let only_cards = [MachineFact::Macs].into();
+    assert_eq!(compare(&seal("a", "m"), &seal("b", "m"), &only_cards), IdentityVerdict::Same(Strength::Weak));
+    assert!(matches!(compare(&seal("a", "m"), &seal("a", "n"), &only_cards), IdentityVerdict::Weak(_)));
+    assert!(matches!(
+        compare(&seal("a", "m"), &seal("a", "n"), &MachineFact::ALL.into()),
+        IdentityVerdict::Tolerated(_)
+    ));
 }

@@ -1,7 +1,7 @@
 use crate::host::{Done, Failure, Unit};
 use crate::journal::{
     convert::{from_bytes, to_bytes},
-    record::{Ending, Key, Record},
+    record::{AttemptKey, Ending, Record},
 };
 use lockkeeper_core::{
     ids::{
@@ -13,8 +13,8 @@ use lockkeeper_core::{
 };
 use proptest::prelude::*;
 
-fn key() -> Key {
-    Key {
+fn key() -> AttemptKey {
+    AttemptKey {
         token: Token { generation: Generation(2), index: LogIndex(300) },
         rollout: RolloutId(200),
         step: StepId(7),

@@ -1,32 +1,32 @@
 //! What goes on beside a stage that waits: its deadline, what people decide, and a watch on what holds its effect up.
 
-use super::{Attempt, TaskError};
+use super::{RunningAttempt, TaskError};
 use crate::{
     host::Precheck,
     journal::Record,
     task::{
         limits::{DEADLINE_TICK, OBSTACLE_EVERY},
-        machine::{Event, Stage},
+        machine::{AttemptEvent, AttemptStage},
     },
 };
 use lockkeeper_core::{rollout::Word, time::Millis};
 use std::sync::{PoisonError, atomic::Ordering};
 
-impl Attempt {
+impl RunningAttempt {
     /// The hard deadline, or word that it is no longer wanted while it can be given back.
-    pub(super) async fn interruption(&self, stage: &Stage) -> Result<Event, TaskError> {
-        let started = self.known().started || matches!(stage, Stage::Adopt(_));
+    pub(super) async fn interruption(&self, stage: &AttemptStage) -> Result<AttemptEvent, TaskError> {
+        let started = self.known().started || matches!(stage, AttemptStage::Adopt(_));
         // It may take days, and an abort would wait for it.
         let gives_way = self.assignment().step.action.is_copy_ahead();
         tokio::select! {
             biased;
-            () = self.expiry() => Ok(Event::Expired),
+            () = self.expiry() => Ok(AttemptEvent::Expired),
             () = self.unwanted(), if !started || gives_way => {
                 if started {
                     self.context.record(&Record::InVain { key: self.key })?;
                     self.known().started = false;
                 }
-                Ok(Event::Unwanted)
+                Ok(AttemptEvent::Unwanted)
             }
         }
     }

@@ -17,73 +17,73 @@ fn done() -> Done {
     Done { evidence: "seen".into(), ..Done::default() }
 }
 
-fn stages() -> Vec<Stage> {
+fn stages() -> Vec<AttemptStage> {
     vec![
-        Stage::Begin,
-        Stage::Look,
-        Stage::Tell(Some(blocked("a"))),
-        Stage::Tell(None),
-        Stage::Rest,
-        Stage::Capture("old".into()),
-        Stage::Owe("old".into()),
-        Stage::Confirm,
-        Stage::Start { asked: BootTime(5) },
-        Stage::Act,
-        Stage::Adopt(unit()),
-        Stage::Prove,
-        Stage::Settle,
-        Stage::Kill(unit()),
-        Stage::End(Ending::Done(done())),
-        Stage::Report(Ending::Done(done())),
-        Stage::Close,
-        Stage::Refuse(failure()),
-        Stage::Over,
+        AttemptStage::Begin,
+        AttemptStage::Look,
+        AttemptStage::Tell(Some(blocked("a"))),
+        AttemptStage::Tell(None),
+        AttemptStage::Rest,
+        AttemptStage::Capture("old".into()),
+        AttemptStage::RecordChange("old".into()),
+        AttemptStage::Confirm,
+        AttemptStage::Start { asked: BootTime(5) },
+        AttemptStage::Act,
+        AttemptStage::Adopt(unit()),
+        AttemptStage::Prove,
+        AttemptStage::Settle,
+        AttemptStage::Kill(unit()),
+        AttemptStage::End(Ending::Done(done())),
+        AttemptStage::Report(Ending::Done(done())),
+        AttemptStage::Close,
+        AttemptStage::Refuse(failure()),
+        AttemptStage::Over,
     ]
 }
 
-fn events() -> Vec<Event> {
+fn events() -> Vec<AttemptEvent> {
     vec![
-        Event::Journalled,
-        Event::Refused(failure()),
-        Event::Saw(Precheck::AlreadyDone(done())),
-        Event::Saw(Precheck::Running(unit())),
-        Event::Saw(Precheck::Ready { captured: "new".into() }),
-        Event::Saw(Precheck::Ready { captured: String::new() }),
-        Event::Saw(Precheck::Mismatch { expected: "a".into(), found: "b".into() }),
-        Event::Saw(Precheck::Unknown("no answer".into())),
-        Event::Saw(Precheck::Blocked(blocked("a"))),
-        Event::Saw(Precheck::Refused(failure())),
-        Event::Told(true),
-        Event::Told(false),
-        Event::Rested,
-        Event::Owed,
-        Event::Current { asked: BootTime(5) },
-        Event::NotCurrent,
-        Event::Late,
-        Event::Performed(Ok(())),
-        Event::Performed(Err(failure())),
-        Event::Proof(Postcheck::Proven(done())),
-        Event::Proof(Postcheck::NotYet("starting".into())),
-        Event::Proof(Postcheck::Refuted(failure())),
-        Event::Killed(Ok(())),
-        Event::Killed(Err(failure())),
-        Event::Acknowledged,
-        Event::Expired,
-        Event::Unwanted,
+        AttemptEvent::Journalled,
+        AttemptEvent::Refused(failure()),
+        AttemptEvent::Saw(Precheck::AlreadyDone(done())),
+        AttemptEvent::Saw(Precheck::Running(unit())),
+        AttemptEvent::Saw(Precheck::Ready { captured: "new".into() }),
+        AttemptEvent::Saw(Precheck::Ready { captured: String::new() }),
+        AttemptEvent::Saw(Precheck::Mismatch { expected: "a".into(), found: "b".into() }),
+        AttemptEvent::Saw(Precheck::Unknown("no answer".into())),
+        AttemptEvent::Saw(Precheck::Blocked(blocked("a"))),
+        AttemptEvent::Saw(Precheck::Refused(failure())),
+        AttemptEvent::Told(true),
+        AttemptEvent::Told(false),
+        AttemptEvent::Rested,
+        AttemptEvent::ChangeRecorded,
+        AttemptEvent::Current { asked: BootTime(5) },
+        AttemptEvent::NotCurrent,
+        AttemptEvent::Late,
+        AttemptEvent::Performed(Ok(())),
+        AttemptEvent::Performed(Err(failure())),
+        AttemptEvent::Proof(Postcheck::Proven(done())),
+        AttemptEvent::Proof(Postcheck::NotYet("starting".into())),
+        AttemptEvent::Proof(Postcheck::Refuted(failure())),
+        AttemptEvent::Killed(Ok(())),
+        AttemptEvent::Killed(Err(failure())),
+        AttemptEvent::Acknowledged,
+        AttemptEvent::Expired,
+        AttemptEvent::Unwanted,
     ]
 }
 
 const FLAGS: [&str; 6] = ["repeatable", "owes", "captured", "started", "unit", "told"];
 
 /// Every combination of what can be known, with its bits in the order of [`FLAGS`].
-fn knowledge() -> Vec<(usize, Known)> {
+fn knowledge() -> Vec<(usize, AttemptFacts)> {
     (0..1 << FLAGS.len())
         .map(|bits| {
             let is = |n: usize| bits & (1 << n) != 0;
-            let known = Known {
+            let known = AttemptFacts {
                 cancelled: false,
                 repeatable: is(0),
-                owes: is(1),
+                makes_change: is(1),
                 captured: is(2).then(|| "old".into()),
                 started: is(3),
                 in_vain: false,
@@ -96,11 +96,11 @@ fn knowledge() -> Vec<(usize, Known)> {
         .collect()
 }
 
-fn shown(stage: &Stage) -> String {
+fn shown(stage: &AttemptStage) -> String {
     match stage {
-        Stage::End(Ending::Done(_)) => "end done".into(),
-        Stage::End(Ending::Failed { failure, .. }) => format!("end failed {}", failure.code),
-        Stage::End(Ending::Dropped) => "end dropped".into(),
+        AttemptStage::End(Ending::Done(_)) => "end done".into(),
+        AttemptStage::End(Ending::Failed { failure, .. }) => format!("end failed {}", failure.code),
+        AttemptStage::End(Ending::Dropped) => "end dropped".into(),
         other => other.word().into(),
     }
 }
@@ -155,7 +155,7 @@ fn the_table_prints_itself() {
 }
 
 /// All edges, with what is known.
-fn edges() -> Vec<(Stage, Event, Known, Stage)> {
+fn edges() -> Vec<(AttemptStage, AttemptEvent, AttemptFacts, AttemptStage)> {
     let mut edges = Vec::new();
     for (_, known) in knowledge() {
         for stage in stages() {
@@ -172,8 +172,8 @@ fn edges() -> Vec<(Stage, Event, Known, Stage)> {
 #[test]
 fn only_a_journalled_start_leads_to_the_effect() {
     for (stage, event, _, next) in edges() {
-        if next == Stage::Act && stage != Stage::Act {
-            assert!(matches!((stage, event), (Stage::Start { .. }, Event::Journalled)));
+        if next == AttemptStage::Act && stage != AttemptStage::Act {
+            assert!(matches!((stage, event), (AttemptStage::Start { .. }, AttemptEvent::Journalled)));
         }
     }
 }
@@ -181,21 +181,22 @@ fn only_a_journalled_start_leads_to_the_effect() {
 #[test]
 fn only_a_confirmed_attempt_starts() {
     for (stage, event, _, next) in edges() {
-        if matches!(next, Stage::Start { .. }) {
-            assert!(matches!((stage, event), (Stage::Confirm, Event::Current { .. })));
+        if matches!(next, AttemptStage::Start { .. }) {
+            assert!(matches!((stage, event), (AttemptStage::Confirm, AttemptEvent::Current { .. })));
         }
     }
 }
 
 #[test]
-fn what_changes_a_setting_owes_it_before() {
+fn what_changes_a_setting_records_it_before() {
     // From the look to the confirmation there is no way around capture and intent.
     for (stage, event, known, next) in edges() {
-        if known.owes && next == Stage::Confirm && stage != Stage::Confirm {
-            let from = matches!(stage, Stage::Owe(_)) || matches!(stage, Stage::Start { .. });
+        if known.makes_change && next == AttemptStage::Confirm && stage != AttemptStage::Confirm {
+            let from =
+                matches!(stage, AttemptStage::RecordChange(_)) || matches!(stage, AttemptStage::Start { .. });
             assert!(from, "{} {}", stage.word(), event.word());
         }
-        if let (Stage::Look, Stage::Owe(value)) = (&stage, &next) {
+        if let (AttemptStage::Look, AttemptStage::RecordChange(value)) = (&stage, &next) {
             assert_eq!(value, "old", "the first captured value is the original");
         }
     }
@@ -204,8 +205,14 @@ fn what_changes_a_setting_owes_it_before() {
 #[test]
 fn a_database_upgrade_that_may_have_started_never_starts_again() {
     for (stage, event, known, next) in edges() {
-        if known.started && !known.repeatable && stage == Stage::Look {
-            let on = matches!(next, Stage::Capture(_) | Stage::Owe(_) | Stage::Confirm | Stage::Tell(None));
+        if known.started && !known.repeatable && stage == AttemptStage::Look {
+            let on = matches!(
+                next,
+                AttemptStage::Capture(_)
+                    | AttemptStage::RecordChange(_)
+                    | AttemptStage::Confirm
+                    | AttemptStage::Tell(None)
+            );
             assert!(!on, "{} {} -> {}", stage.word(), event.word(), next.word());
         }
     }
@@ -214,25 +221,28 @@ fn a_database_upgrade_that_may_have_started_never_starts_again() {
 #[test]
 fn what_others_were_in_the_way_of_is_told_and_counts_as_not_started() {
     let busy = Failure::new(BUSY, "another installation");
-    for stage in [Stage::Act, Stage::Adopt(unit())] {
-        let known = Known { started: true, unit: Some(unit()), ..Known::default() };
-        let next = stage.next(Event::Performed(Err(busy.clone())), &known).unwrap();
-        assert!(matches!(&next, Stage::Tell(Some(told)) if told.code == BUSY), "{}", next.word());
+    for stage in [AttemptStage::Act, AttemptStage::Adopt(unit())] {
+        let known = AttemptFacts { started: true, unit: Some(unit()), ..AttemptFacts::default() };
+        let next = stage.next(AttemptEvent::Performed(Err(busy.clone())), &known).unwrap();
+        assert!(matches!(&next, AttemptStage::Tell(Some(told)) if told.code == BUSY), "{}", next.word());
         // What the driver knows once that is journalled.
-        let known = Known { in_vain: true, ..Known::default() };
-        let rest = next.next(Event::Told(true), &known).unwrap();
-        assert_eq!(rest.clone().next(Event::Unwanted, &known).unwrap(), Stage::End(Ending::Dropped));
+        let known = AttemptFacts { in_vain: true, ..AttemptFacts::default() };
+        let rest = next.next(AttemptEvent::Told(true), &known).unwrap();
+        assert_eq!(
+            rest.clone().next(AttemptEvent::Unwanted, &known).unwrap(),
+            AttemptStage::End(Ending::Dropped)
+        );
         // Also an upgrade is started again, which is never repeated otherwise.
-        let look = rest.next(Event::Rested, &known).unwrap();
-        let ready = Event::Saw(Precheck::Ready { captured: String::new() });
-        assert_eq!(look.next(ready, &known).unwrap(), Stage::Confirm);
+        let look = rest.next(AttemptEvent::Rested, &known).unwrap();
+        let ready = AttemptEvent::Saw(Precheck::Ready { captured: String::new() });
+        assert_eq!(look.next(ready, &known).unwrap(), AttemptStage::Confirm);
     }
 }
 
 #[test]
 fn what_started_is_never_called_dropped() {
     for (stage, event, known, next) in edges() {
-        let called = known.started && next == Stage::End(Ending::Dropped);
+        let called = known.started && next == AttemptStage::End(Ending::Dropped);
         assert!(!called, "{} {}", stage.word(), event.word());
     }
 }
@@ -240,9 +250,11 @@ fn what_started_is_never_called_dropped() {
 #[test]
 fn done_needs_positive_proof() {
     for (stage, event, _, next) in edges() {
-        if matches!(next, Stage::End(Ending::Done(_))) {
-            let proof =
-                matches!(event, Event::Saw(Precheck::AlreadyDone(_)) | Event::Proof(Postcheck::Proven(_)));
+        if matches!(next, AttemptStage::End(Ending::Done(_))) {
+            let proof = matches!(
+                event,
+                AttemptEvent::Saw(Precheck::AlreadyDone(_)) | AttemptEvent::Proof(Postcheck::Proven(_))
+            );
             assert!(proof, "{} {}", stage.word(), event.word());
         }
     }
@@ -251,8 +263,8 @@ fn done_needs_positive_proof() {
 #[test]
 fn past_its_deadline_a_known_unit_is_ended_and_proven_gone() {
     for (stage, event, known, next) in edges() {
-        if event == Event::Expired && known.unit.is_some() {
-            assert!(matches!(next, Stage::Kill(_)), "{}", stage.word());
+        if event == AttemptEvent::Expired && known.unit.is_some() {
+            assert!(matches!(next, AttemptStage::Kill(_)), "{}", stage.word());
         }
     }
 }
@@ -261,7 +273,7 @@ fn past_its_deadline_a_known_unit_is_ended_and_proven_gone() {
 fn every_stage_can_be_left_and_every_way_leads_out() {
     // From every stage some sequence of events reaches the end, whatever is known.
     for (_, known) in knowledge() {
-        let mut good = vec![Stage::Over.word()];
+        let mut good = vec![AttemptStage::Over.word()];
         loop {
             let before = good.len();
             for stage in stages() {
@@ -289,14 +301,17 @@ fn what_the_state_would_not_take_is_not_sent() {
     let wordy = Done { evidence: "é".repeat(TEXT_MAX), ..Done::default() };
     assert!(matches!(bounded(wordy), Ending::Done(done) if done.evidence.len() == TEXT_MAX));
     let huge = Precheck::Ready { captured: "x".repeat(TEXT_MAX + 1) };
-    let next = Stage::Look.next(Event::Saw(huge), &Known::default()).unwrap();
+    let next = AttemptStage::Look.next(AttemptEvent::Saw(huge), &AttemptFacts::default()).unwrap();
     assert_eq!(shown(&next), "end failed LK6109");
 }
 
 #[test]
 fn a_deadline_says_what_was_waited_for() {
-    let known = Known { told: Some(blocked("no answer from the balancer")), ..Known::default() };
-    let Stage::End(Ending::Failed { failure, .. }) = Stage::Rest.next(Event::Expired, &known).unwrap() else {
+    let known =
+        AttemptFacts { told: Some(blocked("no answer from the balancer")), ..AttemptFacts::default() };
+    let AttemptStage::End(Ending::Failed { failure, .. }) =
+        AttemptStage::Rest.next(AttemptEvent::Expired, &known).unwrap()
+    else {
         panic!()
     };
     assert!(failure.text.ends_with("the hard deadline passed: no answer from the balancer"), "{failure}");
@@ -304,10 +319,10 @@ fn a_deadline_says_what_was_waited_for() {
 
 #[test]
 fn every_ending_fits_into_the_journal() {
-    use crate::journal::{Key, Record, convert::to_bytes};
+    use crate::journal::{AttemptKey, Record, convert::to_bytes};
     use lockkeeper_core::ids::{Attempt, Generation, LogIndex, RolloutId, StepId, Token};
     let token = Token { generation: Generation(1), index: LogIndex(u64::MAX) };
-    let key = Key { token, rollout: RolloutId(1), step: StepId(1), attempt: Attempt(1) };
+    let key = AttemptKey { token, rollout: RolloutId(1), step: StepId(1), attempt: Attempt(1) };
     let text = "x".repeat(TEXT_MAX);
     let with_outputs = |count: usize| {
         let outputs = (0..count).map(|n| (n.to_string(), text.clone())).collect();
@@ -320,7 +335,9 @@ fn every_ending_fits_into_the_journal() {
     };
     let line_per_file = AgentCode::StateUnknown.failure("/srv/é is missing\n".repeat(200_000));
     for result in (0..=OUTPUTS_MAX).map(with_outputs).chain([Postcheck::Refuted(line_per_file)]) {
-        let Ok(Stage::End(ending)) = Stage::Prove.next(Event::Proof(result), &Known::default()) else {
+        let Ok(AttemptStage::End(ending)) =
+            AttemptStage::Prove.next(AttemptEvent::Proof(result), &AttemptFacts::default())
+        else {
             panic!()
         };
         to_bytes(&Record::End { key, ending }).unwrap();

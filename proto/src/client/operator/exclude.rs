@@ -1,6 +1,8 @@
 //! Going on without a member, a balancer or a database server.
 
-use super::{Answer, CALL_DEADLINE, LOOK_DEADLINE, OperatorClient, OperatorExcludeRequest, answer, timed};
+use super::{
+    CALL_DEADLINE, ChangeAnswer, LOOK_DEADLINE, OperatorClient, OperatorExcludeRequest, answer, timed,
+};
 use tonic::Status;
 
 impl OperatorClient {
@@ -13,7 +15,7 @@ impl OperatorClient {
         powered_off: bool,
         address: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorExcludeRequest {
             request_id: id,
             member,
@@ -31,7 +33,7 @@ impl OperatorClient {
         id: String,
         balancer: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let request = OperatorExcludeRequest::default();
         let message = OperatorExcludeRequest { request_id: id, balancer, reason, ..request };
         answer(&self.0.clone().exclude(timed(message, LOOK_DEADLINE)).await?.into_inner())
@@ -43,7 +45,7 @@ impl OperatorClient {
         id: String,
         instance: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let message = OperatorExcludeRequest { request_id: id, instance, reason, ..Default::default() };
         answer(&self.0.clone().exclude(timed(message, CALL_DEADLINE)).await?.into_inner())
     }

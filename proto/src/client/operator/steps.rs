@@ -1,6 +1,6 @@
 //! Calls about one step of a rollout.
 
-use super::{Answer, CALL_DEADLINE, LOOK_DEADLINE, OperatorClient, answer, timed};
+use super::{CALL_DEADLINE, ChangeAnswer, LOOK_DEADLINE, OperatorClient, answer, timed};
 use crate::pb::{OperatorCancelRequest, OperatorLogsRequest};
 use lockkeeper_core::observe::OutputQuery;
 use tonic::Status;
@@ -14,7 +14,12 @@ impl OperatorClient {
     }
 
     /// Ends the attempt at a step that is under way.
-    pub async fn cancel(&self, request_id: String, step: u32, reason: String) -> Result<Answer, Status> {
+    pub async fn cancel(
+        &self,
+        request_id: String,
+        step: u32,
+        reason: String,
+    ) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorCancelRequest { request_id, step, reason }, CALL_DEADLINE);
         answer(&self.0.clone().cancel(request).await?.into_inner())
     }

@@ -1,12 +1,12 @@
 //! Calls about the plan that waits for approval.
 
-use super::{Answer, CALL_DEADLINE, LOOK_DEADLINE, OperatorClient, answer, timed};
+use super::{CALL_DEADLINE, ChangeAnswer, LOOK_DEADLINE, OperatorClient, answer, timed};
 use crate::pb::{OperatorSubmitRequest, OperatorViewRequest, OperatorWithdrawRequest};
 use tonic::Status;
 
 impl OperatorClient {
     /// Submits a plan file for approval.
-    pub async fn submit(&self, request_id: String, plan: String) -> Result<Answer, Status> {
+    pub async fn submit(&self, request_id: String, plan: String) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorSubmitRequest { request_id, plan }, LOOK_DEADLINE);
         answer(&self.0.clone().submit(request).await?.into_inner())
     }
@@ -23,7 +23,7 @@ impl OperatorClient {
         request_id: String,
         plan_hash: String,
         reason: String,
-    ) -> Result<Answer, Status> {
+    ) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorWithdrawRequest { request_id, plan_hash, reason }, CALL_DEADLINE);
         answer(&self.0.clone().withdraw(request).await?.into_inner())
     }

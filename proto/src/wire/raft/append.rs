@@ -3,7 +3,7 @@
 use super::election::Vote;
 use super::error::{WireError, required};
 use super::header::Header;
-use super::log::{Entry, LogId};
+use super::log::{LogId, WireEntry};
 use crate::pb;
 
 /// Entries to be put behind `previous`.
@@ -14,7 +14,7 @@ pub struct AppendRequest {
     /// The entry before the first one sent; none at the beginning of the log.
     pub previous: Option<LogId>,
     /// May be empty.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<WireEntry>,
     /// What the leader knows to be committed.
     pub committed: Option<LogId>,
 }

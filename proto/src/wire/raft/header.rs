@@ -1,7 +1,7 @@
 //! Who speaks for whom: the part of every call that is checked before the call is looked at.
 
 use super::error::{Problem, WireError, required};
-use crate::{pb, port::Instance};
+use crate::{pb, port::AgentInstance};
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, MemberName, NodeId};
 
 /// One end of a call, as the sender sees it.
@@ -27,7 +27,7 @@ pub struct Header {
     /// Whom the sender believes to be talking to.
     pub to: Party,
     /// Which running of the sender.
-    pub instance: Instance,
+    pub instance: AgentInstance,
 }
 
 impl From<Party> for pb::RaftParty {
@@ -68,7 +68,7 @@ impl TryFrom<pb::RaftHeader> for Header {
             generation: Generation(header.generation),
             from: required(header.from, "RaftHeader", "from")?.try_into()?,
             to: required(header.to, "RaftHeader", "to")?.try_into()?,
-            instance: Instance::told(&header.instance),
+            instance: AgentInstance::told(&header.instance),
         })
     }
 }

@@ -36,7 +36,7 @@ impl fmt::Display for LogId {
 
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct WireEntry {
     /// Its name.
     pub id: LogId,
     /// Its content.
@@ -66,8 +66,8 @@ impl From<pb::RaftLogId> for LogId {
     }
 }
 
-impl From<Entry> for pb::RaftEntry {
-    fn from(entry: Entry) -> Self {
+impl From<WireEntry> for pb::RaftEntry {
+    fn from(entry: WireEntry) -> Self {
         use pb::raft_entry::{Blank, Payload as Wire};
         Self {
             id: Some(entry.id.into()),
@@ -80,7 +80,7 @@ impl From<Entry> for pb::RaftEntry {
     }
 }
 
-impl TryFrom<pb::RaftEntry> for Entry {
+impl TryFrom<pb::RaftEntry> for WireEntry {
     type Error = WireError;
     fn try_from(entry: pb::RaftEntry) -> Result<Self, WireError> {
         use pb::raft_entry::Payload as Wire;

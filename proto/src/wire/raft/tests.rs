@@ -15,7 +15,7 @@ fn header() -> Header {
         generation: Generation(2),
         from: party(1, "alpha"),
         to: party(2, "beta"),
-        instance: crate::port::Instance::told("boot/1"),
+        instance: crate::port::AgentInstance::told("boot/1"),
     }
 }
 
@@ -63,9 +63,9 @@ fn every_message_survives_the_wire() {
     }
 
     let entries = vec![
-        Entry { id: log_id(10), payload: Payload::Blank },
-        Entry { id: log_id(11), payload: Payload::Command(Bytes::from_static(b"\x00opaque")) },
-        Entry { id: log_id(12), payload: Payload::Membership(membership()) },
+        WireEntry { id: log_id(10), payload: Payload::Blank },
+        WireEntry { id: log_id(11), payload: Payload::Command(Bytes::from_static(b"\x00opaque")) },
+        WireEntry { id: log_id(12), payload: Payload::Membership(membership()) },
     ];
     let append = AppendRequest { vote, previous: Some(log_id(9)), entries, committed: Some(log_id(8)) };
     for frame in [AppendFrame::Open(header()), AppendFrame::Append(append)] {
@@ -111,7 +111,7 @@ fn a_half_filled_message_is_refused_by_field() {
     assert_eq!(VoteRequest::from_wire(request).unwrap_err().field, "header");
 
     let unknown = pb::RaftEntry { id: Some(log_id(1).into()), payload: None };
-    assert_eq!(Entry::try_from(unknown).unwrap_err().field, "payload");
+    assert_eq!(WireEntry::try_from(unknown).unwrap_err().field, "payload");
 
     let bad_name = pb::RaftParty { node_id: 1, name: "No".into(), incarnation: 0 };
     assert!(matches!(Party::try_from(bad_name).unwrap_err().problem, Problem::Name(_)));

@@ -63,7 +63,7 @@ pub enum Heard {
 }
 
 /// A connection whose server has let us in, or its alert.
-pub enum Door {
+pub enum Handshake {
     /// Open: the server's first bytes were seen.
     Open(Box<Wire>),
     /// Shut, with this alert.
@@ -106,7 +106,7 @@ pub fn config(shown: Option<&Shown>, protocol: &[u8]) -> Result<Arc<ClientConfig
 
 /// Knocks: in TLS 1.3 a client is done before the server has looked at it, but an HTTP/2 server speaks first, so one
 /// read tells.
-pub async fn knock(address: &str, config: Arc<ClientConfig>) -> Result<Door> {
+pub async fn knock(address: &str, config: Arc<ClientConfig>) -> Result<Handshake> {
     let knocked = async {
         let mut stream = connect(address, config).await?;
         let mut first = vec![0; 256];
@@ -119,9 +119,9 @@ pub async fn knock(address: &str, config: Arc<ClientConfig>) -> Result<Door> {
         Ok(tokio::io::join(io::Cursor::new(first).chain(reader), writer))
     };
     match timeout(CALL_WITHIN, knocked).await.context("the handshake did not end")? {
-        Ok(wire) => Ok(Door::Open(Box::new(wire))),
+        Ok(wire) => Ok(Handshake::Open(Box::new(wire))),
         Err(error) => match alert(&error) {
-            Some(alert) => Ok(Door::Alert(alert)),
+            Some(alert) => Ok(Handshake::Alert(alert)),
             None => Err(error).context("neither let in nor an alert"),
         },
     }

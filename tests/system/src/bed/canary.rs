@@ -49,7 +49,7 @@ impl Canaries {
             let mut seen = Seen::default();
             seen.secrets.insert(COORDINATOR.1.to_owned());
             while !until.load(Ordering::Relaxed) {
-                seen.secrets.extend(grants.iter().flat_map(|grants| minted(grants)));
+                seen.secrets.extend(grants.iter().flat_map(|grants| grant_secrets(grants)));
                 let lines: Vec<String> = command_lines(&hosts).collect();
                 seen.processes += lines.len();
                 let told =
@@ -63,7 +63,7 @@ impl Canaries {
     }
 
     /// Ends the watch and searches every file of the bed. Answers how many secrets were looked for in how many files.
-    pub fn judge(self, bed: &Bed) -> Result<(usize, usize)> {
+    pub fn verify(self, bed: &Bed) -> Result<(usize, usize)> {
         self.over.store(true, Ordering::Relaxed);
         let seen = self.watch.join().map_err(|_| anyhow::anyhow!("the watch ended early"))?;
         ensure!(seen.secrets.len() > 1, "no secret of a grant was seen: nothing was looked for");
@@ -100,7 +100,7 @@ fn may_hold(path: &Path, secret: &str) -> bool {
 }
 
 /// The secrets below one host's directory of grants.
-fn minted(grants: &Path) -> Vec<String> {
+fn grant_secrets(grants: &Path) -> Vec<String> {
     let each = fs::read_dir(grants).into_iter().flatten().flatten();
     each.filter_map(|grant| fs::read_to_string(grant.path().join("secret")).ok())
         .filter(|s| !s.is_empty())

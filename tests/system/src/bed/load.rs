@@ -68,7 +68,7 @@ pub(super) fn outcomes(entries: &[Value]) -> (usize, Vec<String>) {
 }
 
 /// Prints a summary of a client's log and returns its failed requests. An acknowledged write that is not in `rows` is an error.
-pub fn judge(log: &Path, rows: &str) -> Result<Vec<String>> {
+pub fn failed_requests(log: &Path, rows: &str) -> Result<Vec<String>> {
     let lines = entries(log)?;
     let written: Vec<&str> = lines.iter().filter_map(|line| line["record"].as_str()).collect();
     let lost = written.iter().filter(|id| !rows.contains(&format!("\"{id}\""))).count();

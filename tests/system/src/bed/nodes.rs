@@ -210,11 +210,11 @@ impl Nodes {
     /// Somebody takes another node for forgotten and starts it by hand while the database is upgraded. Answers which one, once
     /// the database has refused it.
     pub fn start_beside_the_upgrade(&self, since: f64) -> Result<&str> {
-        let holder = wait_for("the upgrade of the database", WITHIN, || {
+        let migrating_node = wait_for("the upgrade of the database", WITHIN, || {
             let begun = self.members.iter().map(|host| self.happened(host, "upgrade-begin", since));
             Ok(begun.collect::<Result<Vec<_>>>()?.iter().position(|begun| *begun))
         })?;
-        let other = &self.members[(holder + 1) % self.members.len()];
+        let other = &self.members[(migrating_node + 1) % self.members.len()];
         // The script may say that it did not start: by then it may be gone again.
         if let Err(error) = self.product.control(other, &["start"]) {
             println!("{}, started by hand: {error:#}", other.name());
@@ -269,7 +269,7 @@ impl Nodes {
     }
 
     /// Runs the product's checker over the nodes' own events since `since`. `more` writes what else it reads and answers its arguments.
-    pub fn judge(
+    pub fn verify(
         &self,
         since: f64,
         (version, upgrades): (&str, u32),
@@ -320,17 +320,17 @@ impl Ground for Nodes {
 }
 
 /// Shows what a checker said, and fails unless everything held.
-pub fn good(judged: Result<Ran>) -> Result<()> {
-    let ran = judged?;
+pub fn good(verdict: Result<Ran>) -> Result<()> {
+    let ran = verdict?;
     println!("\n{}", ran.stdout);
     ensure!(ran.code == 0, "{}{}", ran.stdout, ran.stderr);
     Ok(())
 }
 
 /// The control: waits until a checker notices all of these wrongs. One that never finds anything would let everything pass.
-pub fn noticed(judge: impl Fn() -> Result<Ran>, wrongs: &[&str]) -> Result<()> {
+pub fn noticed(verify: impl Fn() -> Result<Ran>, wrongs: &[&str]) -> Result<()> {
     let ran = wait_for("the checker to notice everything", NOTICED_WITHIN, || {
-        let ran = judge()?;
+        let ran = verify()?;
         for wrong in wrongs {
             ensure!(ran.code == 1 && ran.stdout.contains(wrong), "{wrong:?} is not in\n{}", ran.stdout);
         }

@@ -12,7 +12,7 @@ use super::postgres::COORDINATOR;
 use super::{NEW, NEW_SCHEMA, OLD, OLD_SCHEMA, process, tools};
 
 /// Reading a few ten thousand lines takes a second or two.
-const JUDGE_WITHIN: Duration = Duration::from_secs(120);
+const VERIFY_WITHIN: Duration = Duration::from_secs(120);
 
 /// What a run left behind, in one directory.
 #[derive(Debug)]
@@ -69,21 +69,21 @@ impl Evidence {
     }
 
     /// Lets the oracle judge a rollout that went through. An error means it could not judge at all.
-    pub fn judge(&self) -> Result<Verdict> {
-        self.judged(&[])
+    pub fn verify(&self) -> Result<Verdict> {
+        self.run_oracle(&[])
     }
 
     /// The same of a rollout in which a first upgrader was shut out half-way and another took over.
-    pub fn judge_taken_over(&self) -> Result<Verdict> {
-        self.judged(&["--taken-over"])
+    pub fn verify_taken_over(&self) -> Result<Verdict> {
+        self.run_oracle(&["--taken-over"])
     }
 
     /// Lets the oracle judge a rollout that broke and was restored.
-    pub fn judge_restored(&self) -> Result<Verdict> {
-        self.judged(&["--restored"])
+    pub fn verify_restored(&self) -> Result<Verdict> {
+        self.run_oracle(&["--restored"])
     }
 
-    fn judged(&self, more: &[&str]) -> Result<Verdict> {
+    fn run_oracle(&self, more: &[&str]) -> Result<Verdict> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/kinto.py");
         let (from, to) = (OLD_SCHEMA.to_string(), NEW_SCHEMA.to_string());
         let verdict = self.file("verdict.json");
@@ -105,7 +105,7 @@ impl Evidence {
             tools::path(&verdict)?,
         ];
         let argv: Vec<&str> = argv.iter().chain(more).copied().collect();
-        let ran = process::run(JUDGE_WITHIN, &argv)?;
+        let ran = process::run(VERIFY_WITHIN, &argv)?;
         let text = fs::read(&verdict).with_context(|| format!("the oracle did not judge: {}", ran.stderr))?;
         let mut verdict: Verdict = serde_json::from_slice(&text)?;
         verdict.table = ran.stdout;

@@ -259,10 +259,10 @@ impl Site {
             ensure!(status["rollout"]["state"] == state, "{:#}", status["rollout"]["why"]);
             Ok(Some(status))
         })?;
-        let owed = status["rollout"]["owed"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let changes = status["rollout"]["owed"].as_array().map(Vec::as_slice).unwrap_or_default();
         // What belonged to the old release alone may stay as it is.
         let settled = |o: &serde_json::Value| o["state"] == "restored" || o["state"] == "kept";
-        ensure!(!owed.is_empty() && owed.iter().all(settled), "owed: {owed:?}");
+        ensure!(!changes.is_empty() && changes.iter().all(settled), "owed: {changes:?}");
         Ok(())
     }
 

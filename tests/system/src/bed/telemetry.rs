@@ -86,9 +86,9 @@ mod tests {
             let attributes = json!({ "lockkeeper.step": step });
             json!({ "attributes": attributes, "start": start, "end": end })
         };
-        let night = |second: u64, third: u64| [span(1, 10, 20), span(2, second, 30), span(3, third, 40)];
-        assert_eq!(in_order(&night(20, 30), &plan).unwrap(), 3);
-        assert!(in_order(&night(19, 30), &plan).is_err());
-        assert!(in_order(&night(20, 29), &plan).is_err());
+        let spans = |second: u64, third: u64| [span(1, 10, 20), span(2, second, 30), span(3, third, 40)];
+        assert_eq!(in_order(&spans(20, 30), &plan).unwrap(), 3);
+        assert!(in_order(&spans(19, 30), &plan).is_err());
+        assert!(in_order(&spans(20, 29), &plan).is_err());
     }
 }

@@ -40,7 +40,7 @@ impl Host for IdleHost {
         };
         if let Action::CloseGrant(step) = &work.action {
             done.outputs
-                .insert(StepValue::Judge.of(&step.database), super::planning::SCHEMA_AFTER.to_owned());
+                .insert(StepValue::SchemaFound.of(&step.database), super::planning::SCHEMA_AFTER.to_owned());
         }
         Postcheck::Proven(done)
     }

@@ -24,7 +24,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::operator::{OperatorClient, ViewKind},
-    port::{Group as _, Instance},
+    port::{AgentInstance, Group as _},
     transport::{Dialer as _, ExpectedPeer, ListenLimits, TlsDialer, listen, peer_server},
 };
 use std::{
@@ -82,7 +82,7 @@ pub async fn figures(members: u64) -> Result<Vec<Figure>> {
     let mut figures =
         vec![Figure::ms(format!("check with {members} members, none greeted yet"), begun.elapsed())];
     let Api { me, links, clock, .. } = leader.clone();
-    let instance = Instance::new(None, "bench");
+    let instance = AgentInstance::new(None, "bench");
     let greeting =
         Greeting { me, instance, group, links, roster: Arc::default(), clock, alarm: Arc::default() };
     let greeting = tokio::spawn(greeting.run());

@@ -8,7 +8,7 @@ use crate::small_site::SmallSite;
 use anyhow::{Context, Result, bail, ensure};
 use lockkeeper_core::ids::RequestId;
 use lockkeeper_proto::{
-    client::operator::{Answer, Control, OperatorClient, ViewKind},
+    client::operator::{ChangeAnswer, Control, OperatorClient, ViewKind},
     transport::local_channel,
 };
 use rustix::process::Signal;
@@ -176,8 +176,8 @@ async fn committed(client: OperatorClient) {
     loop {
         let id = RequestId(format!("bench-{}", REQUESTS.fetch_add(1, Ordering::Relaxed)));
         match client.control(id.0, Control::Pause, "bench".to_owned()).await {
-            Ok(Answer::Reply(_)) => return,
-            Ok(Answer::Faults(_)) | Err(_) => sleep(RETRY).await,
+            Ok(ChangeAnswer::Reply(_)) => return,
+            Ok(ChangeAnswer::Faults(_)) | Err(_) => sleep(RETRY).await,
         }
     }
 }

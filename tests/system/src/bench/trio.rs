@@ -7,11 +7,11 @@ use lockkeeper_agent::{
     clock::SystemClock,
     facts::{HostObserver, forward_sights},
     journal::{FsDisk, Journal},
-    node::{Node, Parts as AgentParts},
+    node::{AgentParts, RunningAgent},
 };
 use lockkeeper_coordinator::{
     api::LocalRights,
-    assembly::{Coordinator, Parts},
+    assembly::{Coordinator, CoordinatorParts},
     pki::{IssuingCa, Keys, PrivateKey, RootCa, Validity},
     raft::{Blocking, Marker, Production, Store, StoreMarker, Tuning},
 };
@@ -46,7 +46,7 @@ pub struct Voter {
     /// Where it listens.
     pub address: String,
     // Aborted when dropped.
-    agent: Option<Node>,
+    agent: Option<RunningAgent>,
     served: JoinHandle<()>,
 }
 
@@ -242,7 +242,7 @@ impl Makings {
         let store = Store::create(&directory.join("raft.redb"), &marker, Blocking::Threads)?;
         let (clock, host) = (Arc::new(SystemClock), Arc::new(IdleHost));
         let (report, reports) = watch::channel(HostReport::default());
-        let coordinator = Coordinator::start::<Production>(Parts {
+        let coordinator = Coordinator::start::<Production>(CoordinatorParts {
             me: name.clone(),
             incarnation: Incarnation(1),
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -255,7 +255,7 @@ impl Makings {
             local: LocalRights::default(),
             keys: Arc::new(Keys::new(None, vec![self.root.clone()])),
             report: reports,
-            instance: lockkeeper_proto::port::Instance::default(),
+            instance: lockkeeper_proto::port::AgentInstance::default(),
             scope: None,
         })
         .await?;
@@ -268,7 +268,7 @@ impl Makings {
             }
         });
         let disk = FsDisk::new(directory.join("journal"))?;
-        let agent = Node::start(AgentParts {
+        let agent = RunningAgent::start(AgentParts {
             me: name.clone(),
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
             allowed: ActionKind::ALL.into_iter().collect(),

@@ -5,13 +5,12 @@
 use anyhow::{Context, Result, bail};
 use lockkeeper_tests::{
     bench::{
-        Figure, demo,
+        Figure, backup_method, demo,
         disk::{self, Processors},
         files, head, idle, members, planning,
         processes::Processes,
         restart, rollouts, trial,
         trio::Trio,
-        way_back,
     },
     loopback::binary,
 };
@@ -59,7 +58,7 @@ async fn main() -> Result<ExitCode> {
             return shown(trial::figures(load, rates, servers)?);
         }
         [word, size, kinds @ ..] if word == "--way-back" => {
-            return shown(way_back::figures(
+            return shown(backup_method::figures(
                 size.parse().context("--way-back GIGABYTES copy dump program")?,
                 kinds,
             )?);

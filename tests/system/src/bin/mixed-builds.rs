@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
     kills::{
-        night::{begin, finish, status},
+        rollout::{begin, finish, status},
         site::{KillSite, NAMES},
     },
 };

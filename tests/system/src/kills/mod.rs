@@ -5,11 +5,11 @@
 //! services and a migration that are small scripts: they keep books of their own and can kill the agent that runs them. A
 //! relay before the balancer's socket does the same to the agent that changes something there.
 
-pub mod night;
 pub mod place;
 pub mod play;
 mod relay;
 pub mod results;
+pub mod rollout;
 pub mod site;
 
 use self::{

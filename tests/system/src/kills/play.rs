@@ -73,12 +73,13 @@ pub async fn play(site: &mut KillSite, place: Option<Place>) -> Result<Ended> {
         ensure!(site.has_struck(), "the fault missed the rollout");
     }
     site.version += 1;
-    site.judge()?;
+    site.verify()?;
     let after = site.turned()?;
     ensure!(before == after, "turned and not given back:\nbefore {before:?}\nafter  {after:?}");
-    let owed = &ended["rollout"]["owed"];
-    let open = owed.as_array().context("owed")?.iter().filter(|owed| owed["state"] != "restored").count();
-    ensure!(open == 0, "still owed: {owed}");
+    let changes = &ended["rollout"]["owed"];
+    let open =
+        changes.as_array().context("owed")?.iter().filter(|change| change["state"] != "restored").count();
+    ensure!(open == 0, "still owed: {changes}");
     Ok(Ended { entries: applied(&ended)? - base, effects: site.effects()? - effects, helped })
 }
 

@@ -126,7 +126,7 @@ impl KillSite {
     }
 
     /// What is wrong with the outcome of the last rollout, by the books of those who were acted upon.
-    pub fn judge(&self) -> Result<()> {
+    pub fn verify(&self) -> Result<()> {
         let corrupt = fs::read_to_string(self.path().join("corrupt")).unwrap_or_default();
         ensure!(corrupt.is_empty(), "corrupted: {corrupt}");
         let live = self.path().join("db/current").display().to_string();

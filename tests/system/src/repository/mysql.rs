@@ -55,9 +55,9 @@ impl<'a> OnMySql<'a> {
         self.bed.tell_first_start(&format!("{url}{more}"))
     }
 
-    /// As [`Repository::judge`]. The nodes' events also report any corruption.
-    pub fn judge(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
-        self.bed.nodes.judge(since, (version, upgrades), |evidence| {
+    /// As [`Repository::verify`]. The nodes' events also report any corruption.
+    pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
+        self.bed.nodes.verify(since, (version, upgrades), |evidence| {
             let (rows, repository) = (evidence.join("rows"), self.bed.nodes.store().join(version));
             fs::write(&rows, self.mysql.ask("select concat(url, '|', hash) from alfresco.alf_content")?)?;
             Ok(vec![

@@ -253,7 +253,7 @@ impl<'a> Sampled<'a> {
     }
 
     /// The person says that the dialog has failed, and the operator restores.
-    fn failing_night(&self, site: &Site, person: Person<'_>) -> Result<()> {
+    fn failing_rollout(&self, site: &Site, person: Person<'_>) -> Result<()> {
         self.begin(site)?;
         let halted = self.follow(site, person, "halted")?;
         ensure!(halted.contains("the dialog says Failed"), "it has halted for another reason: {halted}");
@@ -268,7 +268,7 @@ impl<'a> Sampled<'a> {
         site.ends(self, WITHIN, "restored")
     }
 
-    fn good_night(&self, site: &Site, person: Person<'_>) -> Result<String> {
+    fn good_rollout(&self, site: &Site, person: Person<'_>) -> Result<String> {
         let (since, first) = (Nodes::now()?, &self.servers[0]);
         self.begin(site)?;
         let completed = self.follow(site, person, "completed")?;

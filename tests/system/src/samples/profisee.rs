@@ -98,20 +98,20 @@ pub fn profisee(wine: Option<&Path>, course: Course) -> Result<()> {
     if course == Course::Whole {
         let since = Nodes::now()?;
         bed.damage(true)?;
-        sampled.failing_night(&site, &configuration_manager)?;
-        good(bed.judge(since, OLD, 0))?;
+        sampled.failing_rollout(&site, &configuration_manager)?;
+        good(bed.verify(since, OLD, 0))?;
     }
 
     let since = Nodes::now()?;
     bed.damage(false)?;
-    sampled.good_night(&site, &configuration_manager)?;
-    good(bed.judge(since, NEW, 1))?;
+    sampled.good_rollout(&site, &configuration_manager)?;
+    good(bed.verify(since, NEW, 1))?;
     let attachment = store.join(NEW).join("Attachments/contract.pdf");
     ensure!(attachment.exists(), "{} is missing", attachment.display());
 
     let since = Nodes::now()?;
     sampled.rollback_after_completion(&site, &configuration_manager)?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
     for server in &sampled.servers {
         let told = server.run(&["cat", "/etc/windows.json.told"])?;
         ensure!(!told.contains(&format!("name:{SITE}")), "the site of others was touched: {told}");

@@ -93,7 +93,7 @@ pub fn prysm(wine: Option<&Path>, course: Course) -> Result<()> {
         server.merge(&json!({ "eager": true }))?;
     }
     // The checker reads what the host says in the stand-in's own files.
-    let judge = |since, version, upgrades| {
+    let verify = |since, version, upgrades| {
         for server in &sampled.servers {
             bed.note(server.host, "logging", &server.start_type(LOGGING)?)?;
             bed.note(server.host, "autostart", &server.kept("/site/synthesis-cloud/serverAutoStart")?)?;
@@ -103,7 +103,7 @@ pub fn prysm(wine: Option<&Path>, course: Course) -> Result<()> {
                 "{name} starts at no boot"
             );
         }
-        good(bed.judge(since, version, upgrades))
+        good(bed.verify(since, version, upgrades))
     };
     let damage =
         |is: bool| bed.nodes.postgres.ask("licensing", &format!("update product set damaged = {is}"));
@@ -112,19 +112,19 @@ pub fn prysm(wine: Option<&Path>, course: Course) -> Result<()> {
     if course == Course::Whole {
         let since = Nodes::now()?;
         damage(true)?;
-        sampled.failing_night(&site, &installer)?;
-        judge(since, OLD, 1)?;
+        sampled.failing_rollout(&site, &installer)?;
+        verify(since, OLD, 1)?;
     }
 
     let since = Nodes::now()?;
     damage(false)?;
     let licensed = Cell::new(false);
-    sampled.good_night(&site, &|asked| {
+    sampled.good_rollout(&site, &|asked| {
         licensed.set(licensed.get() || asked.word == Some("licences"));
         installer(asked)
     })?;
     ensure!(licensed.get(), "nobody was asked to apply the licences");
-    judge(since, NEW, 2)?;
+    verify(since, NEW, 2)?;
 
     sampled.rollback_after_completion(&site, &installer)?;
     for server in &sampled.servers {

@@ -189,13 +189,13 @@ fn there_and_back(bed: &Workspace, sampled: &Sampled<'_>, person: super::Person<
 
     let since = Nodes::now()?;
     fail_and_roll_back(bed, sampled, &site, person)?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
     all_serve(sampled, OLD)?;
 
     let since = Nodes::now()?;
-    let told = sampled.good_night(&site, person)?;
+    let told = sampled.good_rollout(&site, person)?;
     ensure!(told.contains("exited with status 3010"), "nobody is told to restart a server");
-    good(bed.judge(since, BETWEEN, 4))?;
+    good(bed.verify(since, BETWEEN, 4))?;
     all_serve(sampled, BETWEEN)?;
 
     sampled.rollback_after_completion(&site, person)?;
@@ -231,18 +231,18 @@ pub fn uwm_unattended() -> Result<()> {
     let failed = rollout["steps"].as_array().into_iter().flatten().filter(|step| step["state"] == "failed");
     ensure!(failed.map(|step| &step["action"]).eq(["prove"]), "it went back for another reason: {rollout}");
     site.ends(&sampled, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 4))?;
+    good(bed.verify(since, OLD, 4))?;
     all_serve(&sampled, OLD)?;
 
     let since = Nodes::now()?;
     break_release("")?;
-    sampled.good_night(&site, &portal)?;
+    sampled.good_rollout(&site, &portal)?;
     for host in &bed.nodes.members {
         wait_for("the background service to write", WITHIN, || {
             Ok(bed.nodes.happened(host, "write", Nodes::now()? - 2.0)?.then_some(()))
         })?;
     }
-    good(bed.judge(since, BETWEEN, 4))?;
+    good(bed.verify(since, BETWEEN, 4))?;
     all_serve(&sampled, BETWEEN)?;
     drop((site, sampled));
     bed.nodes.passed();

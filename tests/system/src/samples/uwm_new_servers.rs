@@ -65,7 +65,7 @@ pub fn uwm_on_new_servers() -> Result<()> {
     fail_and_roll_back(&bed, &new, &site, &person)?;
     rolled_back()?;
 
-    new.good_night(&site, &person)?;
+    new.good_rollout(&site, &person)?;
     users_get(BETWEEN)?;
     for (old, new) in old.servers.iter().zip(&new.servers) {
         ensure!(served(new.host)? == BETWEEN && served(old.host).is_err());

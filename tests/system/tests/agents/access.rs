@@ -15,7 +15,7 @@ use lockkeeper_tests::{
         answer::Answer,
         caller::{self, Caller, Forge},
         calls::{self, Call, Needs},
-        raw::{self, Door, Heard},
+        raw::{self, Handshake, Heard},
     },
     bed::{
         process::{run, wait_for},
@@ -136,11 +136,11 @@ impl Bench {
         };
         let config = raw::config(self.forge.shown(caller)?.as_ref(), protocol)?;
         match raw::knock(&agent.address, config.clone()).await? {
-            Door::Open(wire) => {
+            Handshake::Open(wire) => {
                 let heard = raw::call(once(wire), path, body).await?;
                 Ok((Answer::of(&heard), Some(heard)))
             }
-            Door::Alert(alert) => {
+            Handshake::Alert(alert) => {
                 // And through the shut door: nothing that was said before the server had looked may be answered.
                 let address = agent.address.clone();
                 let deaf = channel(move || {
@@ -246,9 +246,9 @@ async fn what_is_no_call_is_not_served_to_anybody() -> Result<()> {
     // Offering both protocols is asking for everything, so it takes a certificate.
     let mut both = (*raw::config(None, raw::JOIN)?).clone();
     both.alpn_protocols.push(raw::H2.to_vec());
-    let door = raw::knock(&bench.group.agents[0].address, both.into()).await?;
+    let handshake = raw::knock(&bench.group.agents[0].address, both.into()).await?;
     ensure!(
-        matches!(door, Door::Alert("certificate required")),
+        matches!(handshake, Handshake::Alert("certificate required")),
         "both protocols without a certificate got in"
     );
     Ok(())

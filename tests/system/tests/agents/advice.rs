@@ -4,7 +4,7 @@ use crate::observed::{WITHIN, stands};
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::{night, site::KillSite},
+    kills::{rollout, site::KillSite},
 };
 use serde_json::Value;
 use std::fs;
@@ -28,9 +28,9 @@ fn a_hanging_migration_is_followed_cancelled_and_retried() -> Result<()> {
     let script = site.path().join("migrate.sh");
     let hangs = r#"if mkdir "$root/hung" 2>/dev/null; then seq 100000; printf '\033[2Jpg://app:hunter2@db\n'; exec sleep 600; fi; echo again >&2"#;
     fs::write(&script, fs::read_to_string(&script)?.replace("strike before", hangs))?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     wait_for("the migration", WITHIN, || Ok(site.path().join("hung").exists().then_some(())))?;
-    let running = night::status(&site)?["rollout"].take();
+    let running = rollout::status(&site)?["rollout"].take();
     let step = &offered(&running, "logs")?[1];
     let follow = std::thread::spawn(site.group.later(&["logs", step, "--follow"]));
     let numbers: String = (1..=100_000).map(|n| format!("{n}\n")).collect();

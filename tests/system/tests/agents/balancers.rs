@@ -10,7 +10,7 @@ use lockkeeper_tests::{
         tools::{powershell, script, standin},
     },
     kills::{
-        night,
+        rollout,
         site::{KillSite, NAMES},
     },
 };
@@ -28,7 +28,7 @@ fn upgrade(site: &KillSite, meanwhile: impl FnOnce() -> Result<()>) -> Result<()
         "migrate.sh",
         r#"touch "$root/migrated"; until [ -e "$root/continue" ]; do sleep 0.2; done"#,
     )?;
-    night::begin(site)?;
+    rollout::begin(site)?;
     wait_for("the migration", WITHIN * 2, || Ok(site.path().join("migrated").exists().then_some(())))?;
     let found = meanwhile();
     fs::write(site.path().join("continue"), "")?;

@@ -11,7 +11,7 @@ use lockkeeper_proto::transport::{Credentials, channel, lifetime};
 use lockkeeper_tests::{
     access::{
         caller::Shown,
-        raw::{self, Door, Heard},
+        raw::{self, Handshake, Heard},
     },
     bed::process::wait_for,
     loopback::{CLUSTER, Loopback},
@@ -57,14 +57,14 @@ fn replace_leaf(group: &Loopback, at: usize, validity: Validity) -> Result<()> {
 /// One connection of a caller, which is not made again.
 async fn connection(address: &str, shown: &Shown) -> Result<Result<Channel, &'static str>> {
     Ok(match raw::knock(address, raw::config(Some(shown), raw::H2)?).await? {
-        Door::Open(wire) => {
+        Handshake::Open(wire) => {
             let wire = Mutex::new(Some(wire));
             Ok(channel(move || {
                 let wire = wire.lock().map(|mut wire| wire.take()).unwrap_or_default();
                 async move { wire.ok_or_else(|| io::Error::other("the connection has ended")) }
             }))
         }
-        Door::Alert(alert) => Err(alert),
+        Handshake::Alert(alert) => Err(alert),
     })
 }
 

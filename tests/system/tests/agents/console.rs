@@ -7,7 +7,7 @@ use lockkeeper_tests::{
         tools::{browser, path, script, scripts, shots},
     },
     kills::{
-        night::{finish, plan, status},
+        rollout::{finish, plan, status},
         site::{KillSite, NAMES},
     },
     loopback::CLUSTER,
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::{collections::BTreeMap, fs, thread, time::Duration};
 
 /// Everything that is looked at, on a machine that builds beside us.
-const NIGHT_WITHIN: Duration = Duration::from_secs(300);
+const ROLLOUT_WITHIN: Duration = Duration::from_secs(300);
 /// For agents to announce what they know, so that the group may use it.
 const KNOWN_WITHIN: Duration = Duration::from_secs(60);
 /// A stage as somebody may name it in a profile.
@@ -28,7 +28,7 @@ const HELD: &str =
     "#!/bin/sh\nwhile [ -e \"$1/hold\" ]; do sleep 0.1; done\nexec \"$1/migrate.real\" \"$@\"\n";
 
 #[test]
-fn people_follow_a_night_and_decide_in_a_browser() -> Result<()> {
+fn people_follow_a_rollout_and_decide_in_a_browser() -> Result<()> {
     let mut site = KillSite::start()?;
     let (holds, went_on) = (site.path().join("hold"), site.path().join("went_on"));
     fs::rename(site.path().join("migrate.sh"), site.path().join("migrate.real"))?;
@@ -56,16 +56,19 @@ fn people_follow_a_night_and_decide_in_a_browser() -> Result<()> {
     for agent in &site.group.agents {
         agents.insert(agent.address.clone(), agent.pid()?.as_raw_nonzero().get());
     }
-    let night = json!({
+    let scenario = json!({
         "plan": file, "links": links, "agents": agents, "leader": leader, "led": led, "shots": shots()?,
         "typed": TYPED, "name": NAME, "holds": holds, "went_on": went_on, "mail": receivers[0], "chat": receivers[1],
     });
-    let words =
-        [path(&browser()?)?.to_owned(), path(&scripts().join("console.py"))?.to_owned(), night.to_string()];
+    let words = [
+        path(&browser()?)?.to_owned(),
+        path(&scripts().join("console.py"))?.to_owned(),
+        scenario.to_string(),
+    ];
     let people = thread::spawn(move || {
-        run(NIGHT_WITHIN, &words.each_ref().map(String::as_str)).and_then(|ran| ran.ok())
+        run(ROLLOUT_WITHIN, &words.each_ref().map(String::as_str)).and_then(|ran| ran.ok())
     });
-    wait_for("people to go home", NIGHT_WITHIN, || {
+    wait_for("people to go home", ROLLOUT_WITHIN, || {
         // As a supervisor does, but not before everybody has seen how it is without the leader.
         if went_on.exists() && site.group.agents[at].has_ended()? {
             site.group.spawn(at)?;
@@ -121,7 +124,7 @@ fn behind_nginx_people_approve_retry_and_roll_back() -> Result<()> {
         )?)
     };
     (0..NAMES.len()).try_for_each(|at| write_pid(&site, at))?;
-    let within = 2 * NIGHT_WITHIN;
+    let within = 2 * ROLLOUT_WITHIN;
     let people =
         thread::spawn(move || run(within, &words.each_ref().map(String::as_str)).and_then(|ran| ran.ok()));
     wait_for("the browser to finish", within, || {
@@ -135,7 +138,7 @@ fn behind_nginx_people_approve_retry_and_roll_back() -> Result<()> {
     })?;
     println!("{}", people.join().map_err(|_| anyhow::anyhow!("the browser's thread broke"))??);
     // Schema and releases are those of version 1 again.
-    site.judge()
+    site.verify()
 }
 
 /// Somebody else than who starts it has to approve, a stage has a name of its own, and who is away is told of the end.

@@ -1,10 +1,10 @@
 //! Whole rollouts by real agents on three Galera nodes, one of which is killed during the migration.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::{process::wait_for, tools::script},
-    kills::night::plan,
+    kills::rollout::plan,
     maria::MariaSite,
 };
 use std::{fs, process::Command};

@@ -1,12 +1,12 @@
 //! A member whose host is cut off is excluded while its application runs on: the upgraded database stays shut until its
 //! agent hears of that and stops it.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
     bed::{process::wait_for, tools::script},
     kills::{
-        night::{apply, carry_out, finish, plan, status},
+        rollout::{apply, carry_out, finish, plan, status},
         site::{KillSite, NAMES},
     },
 };

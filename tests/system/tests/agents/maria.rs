@@ -1,10 +1,10 @@
 //! A whole rollout on a real MariaDB server, with an upgrader that freezes, is taken over and thaws; and its trial.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::night::{apply, plan},
+    kills::rollout::{apply, plan},
     maria::{MariaSite, NAMES},
 };
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,10 +1,10 @@
 //! Upgrades of a real MariaDB database without `schema.query`.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::night::{apply, plan},
+    kills::rollout::{apply, plan},
     maria::MariaSite,
 };
 use serde_json::Value;

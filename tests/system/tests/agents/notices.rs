@@ -1,6 +1,6 @@
 //! Real agents send notices to independent servers: aiosmtpd, Python's HTTPS server and tinyproxy.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
     bed::{
@@ -8,7 +8,7 @@ use lockkeeper_tests::{
         tools::{path, scripts},
     },
     kills::{
-        night::{begin, finish, status},
+        rollout::{begin, finish, status},
         site::{KillSite, NAMES},
     },
 };

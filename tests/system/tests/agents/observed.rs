@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
     kills::{
-        night,
+        rollout,
         site::{KillSite, NAMES},
     },
 };
@@ -16,7 +16,7 @@ pub const WITHIN: Duration = Duration::from_secs(120);
 /// Waits until the rollout has ended or waits for a person.
 fn settled(site: &KillSite) -> Result<Value> {
     wait_for("the rollout to stand", WITHIN, || {
-        let rollout = night::status(site)?["rollout"].take();
+        let rollout = rollout::status(site)?["rollout"].take();
         Ok((rollout["ended"].is_u64() || rollout["why"][0]["owner"] == "person").then_some(rollout))
     })
 }
@@ -41,7 +41,7 @@ fn a_tool_that_fails_or_leaves_its_dirty_flag_has_failed_until_a_person_overrule
     for ending in ["exit 1", dirty] {
         let site = KillSite::start()?;
         append(&site, "migrate.sh", ending)?;
-        night::begin(&site)?;
+        rollout::begin(&site)?;
         stands(&site, "halted")?;
         // That is no way around giving a reason.
         site.group.must(&["retry"])?;
@@ -61,7 +61,7 @@ fn members_that_die_while_the_last_one_starts_halt_it_and_retry_starts_them() ->
         "service.sh",
         &format!(r#"if ! grep -q stopped "$root"/state/n? && mkdir "$root/died"; then {others}; fi"#),
     )?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     // The second death halts it again, unless the leader records it before the first retry arrives. No earlier status tells which.
     let mut rollout = stands(&site, "halted")?;
     for _ in 0..2 {
@@ -87,7 +87,7 @@ fn members_that_die_while_the_last_one_starts_halt_it_and_retry_starts_them() ->
             .into_iter()
             .flatten()
             .any(|f| f["code"] == "member-failed" && f["subject"] == "n2");
-        Ok((found && night::status(&site)?["members"][1]["health"]["state"] == "stopped").then_some(()))
+        Ok((found && rollout::status(&site)?["members"][1]["health"]["state"] == "stopped").then_some(()))
     })
 }
 
@@ -103,7 +103,7 @@ fn a_death_during_the_health_check_fails_it_at_once() -> Result<()> {
     let script = site.path().join("service.sh");
     let dies = "  ! rm \"$state.dies\" 2>/dev/null || echo stopped >\"$state\"\n  exit 0";
     fs::write(&script, fs::read_to_string(&script)?.replace("  exit 0", dies))?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     let halted = stands(&site, "halted")?;
     ensure!(halted["why"][1]["code"] == "LK5103", "{:#}", halted["why"]);
     site.group.must(&["retry"])?;

@@ -5,7 +5,7 @@ use crate::{
     people::{browse, by, done},
 };
 use anyhow::{Context, Result, ensure};
-use lockkeeper_tests::kills::{night, site::KillSite};
+use lockkeeper_tests::kills::{rollout, site::KillSite};
 
 /// As a database quotes a row. The script computes it, so it is in no plan or file.
 const ROW: &str = "ROW-9931";
@@ -15,7 +15,7 @@ fn a_row_that_a_migration_prints_is_shown_only_to_operators() -> Result<()> {
     let site = KillSite::start()?;
     let group = &site.group;
     append(&site, "migrate.sh", r#"echo "Key (token)=(ROW-$((9930 + 1))) is duplicated" >&2; exit 3"#)?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     let rollout = stands(&site, "halted")?;
     let mut steps = rollout["steps"].as_array().context("steps")?.iter();
     let step = steps.find(|step| step["state"] == "failed").context("a failed step")?;

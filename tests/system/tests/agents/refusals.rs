@@ -148,29 +148,29 @@ fn each_bad_file_has_a_code_of_its_own() -> Result<()> {
 #[test]
 fn a_plan_that_was_altered_or_has_become_stale_is_refused() -> Result<()> {
     let mut site = SmallSite::start(&["n1", "n2"], &[])?;
-    let night = site.group.path().join("night.plan").display().to_string();
-    let planned = site.group.run(&["plan", "--to", NEW, "-o", &night])?;
+    let plan_file = site.group.path().join("night.plan").display().to_string();
+    let planned = site.group.run(&["plan", "--to", NEW, "-o", &plan_file])?;
     ensure!(planned.code == 2, "plan ended with {}:\n{}{}", planned.code, planned.stdout, planned.stderr);
-    let text = fs::read_to_string(&night)?;
+    let text = fs::read_to_string(&plan_file)?;
     altered_plans(&site, &text)?;
 
-    let apply = ["apply", night.as_str(), "--yes"];
+    let apply = ["apply", plan_file.as_str(), "--yes"];
     refused(&site, &site.group.run(&apply)?, 4, "LK3005")?;
-    site.group.must(&["approve", &night, "--as", "admin"])?;
+    site.group.must(&["approve", &plan_file, "--as", "admin"])?;
     // The cluster file in force is another one, if only by a word.
     site.put_cluster(&changed(&site.cluster_file(), "four_eyes  = false", "four_eyes  = true")?)?;
     refused(&site, &site.group.run(&apply)?, 4, "LK3004")?;
 
     // A new plan; then somebody switches the release by hand.
-    let again = ["plan", "--to", NEW, "-o", night.as_str(), "--force"];
+    let again = ["plan", "--to", NEW, "-o", plan_file.as_str(), "--force"];
     ensure!(site.group.run(&again)?.code == 2);
     // Two persons are asked for now, and whoever comes by a node's socket is nobody in particular.
     let socket = site.group.agents[0].socket().display().to_string();
     let by_socket = ["--socket", socket.as_str()];
-    let nobody = [&by_socket[..], &["approve", night.as_str(), "--as", "admin"]].concat();
+    let nobody = [&by_socket[..], &["approve", plan_file.as_str(), "--as", "admin"]].concat();
     refused(&site, &site.group.run(&nobody)?, 4, "LK3040")?;
     refused(&site, &site.group.run(&[&by_socket[..], &apply].concat())?, 4, "LK3040")?;
-    site.group.must(&["approve", &night, "--as", "admin"])?;
+    site.group.must(&["approve", &plan_file, "--as", "admin"])?;
     site.use_release(NEW)?;
     refused(&site, &site.group.run(&apply)?, 4, "LK2023")?;
     site.use_release(OLD)?;
@@ -229,14 +229,14 @@ fn a_lock_of_the_dead_refuses_the_plan_and_its_start() -> Result<()> {
     let site = SmallSite::start(&["n1", "n2"], &[])?;
     let database = site.group.path().join("db/library.db").display().to_string();
     let lock = |locked: &str| run(Duration::from_secs(60), &["python3", "-c", LOCK, &database, locked])?.ok();
-    let night = site.group.path().join("night.plan").display().to_string();
-    let plan = ["plan", "--to", NEW, "-o", night.as_str(), "--force"];
+    let plan_file = site.group.path().join("night.plan").display().to_string();
+    let plan = ["plan", "--to", NEW, "-o", plan_file.as_str(), "--force"];
     ensure!(site.group.run(&plan)?.code == 2);
-    site.group.must(&["approve", &night, "--as", "admin"])?;
+    site.group.must(&["approve", &plan_file, "--as", "admin"])?;
     lock("1")?;
     let checked = site.group.run(&["check"])?;
     ensure!(checked.code == 3 && checked.stdout.contains("foreign-lock liquibase"), "{checked:?}");
-    refused(&site, &site.group.run(&["apply", &night, "--yes"])?, 4, "LK2063")?;
+    refused(&site, &site.group.run(&["apply", &plan_file, "--yes"])?, 4, "LK2063")?;
     refused(&site, &site.group.run(&plan)?, 1, "LK2063")?;
     lock("0")?;
     let planned = site.group.run(&plan)?;

@@ -1,10 +1,10 @@
 //! Ten upgrades on a real MariaDB server under `policy.keep_upgrades`, with a failed one and a rollback among them.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::night::{apply, approve, plan},
+    kills::rollout::{apply, approve, plan},
     maria::MariaSite,
 };
 use std::{fs, path::Path, process::Command};

@@ -7,13 +7,13 @@ use crate::{
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::{night, site::KillSite},
+    kills::{rollout, site::KillSite},
 };
 use std::fs;
 
 fn all_serve(site: &KillSite, version: &str) -> Result<()> {
     wait_for(&format!("all to serve {version}"), WITHIN, || {
-        let status = night::status(site)?;
+        let status = rollout::status(site)?;
         let mut members = status["members"].as_array().context("members")?.iter();
         Ok(members
             .all(|member| member["app_version"] == version && member["health"]["state"] == "healthy")
@@ -25,9 +25,9 @@ fn all_serve(site: &KillSite, version: &str) -> Result<()> {
 fn a_completed_upgrade_is_taken_back_unless_its_backup_is_gone() -> Result<()> {
     let site = KillSite::start()?;
     let before = site.turned()?;
-    let to = night::begin(&site)?;
+    let to = rollout::begin(&site)?;
     stands(&site, "completed")?;
-    night::carry_out(&site, &["--to", &to, "--strategy", "rolling"])?;
+    rollout::carry_out(&site, &["--to", &to, "--strategy", "rolling"])?;
     stands(&site, "completed")?;
     site.stop_by_hand("n2")?;
 
@@ -53,7 +53,7 @@ fn without_its_backup_no_route_begins_a_restore_unless_told_to() -> Result<()> {
     let site = KillSite::start()?;
     let group = &site.group;
     append(&site, "migrate.sh", "exit 1")?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     let id = stands(&site, "halted")?["id"].take();
     done(group, "admin", "operator create olga --role operator")?;
     let (backups, away) = (site.path().join("backups"), site.path().join("away"));
@@ -81,7 +81,7 @@ fn during_a_migration_it_waits_for_the_tool() -> Result<()> {
         "migrate.sh",
         r#"touch "$root/held"; for _ in $(seq 1200); do [ -e "$root/held" ] || break; sleep 0.1; done"#,
     )?;
-    night::begin(&site)?;
+    rollout::begin(&site)?;
     let held = site.path().join("held");
     wait_for("the migration", WITHIN, || Ok(held.exists().then_some(())))?;
     let rollback = std::thread::spawn(site.group.later(&["rollback", "--yes", "--follow"]));
@@ -99,7 +99,7 @@ fn a_rolling_upgrade_is_switched_back() -> Result<()> {
     let (before, to, file) = (site.turned()?, site.prepare_next()?, site.path().join("cluster.toml"));
     fs::write(&file, fs::read_to_string(&file)?.replace("after = \"2\"", "same = [\"1.0 2.0\"]"))?;
     site.group.must(&["cluster", "apply", &file.display().to_string()])?;
-    night::carry_out(&site, &["--to", &to, "--strategy", "rolling"])?;
+    rollout::carry_out(&site, &["--to", &to, "--strategy", "rolling"])?;
     stands(&site, "completed")?;
     all_serve(&site, "2.0")?;
     site.group.must(&["rollback", "--yes", "--follow"])?;

@@ -3,7 +3,7 @@
 use crate::no_query::{stands, tool};
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
-    kills::night::{apply, plan},
+    kills::rollout::{apply, plan},
     maria::MariaSite,
 };
 use std::fs;

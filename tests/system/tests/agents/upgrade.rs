@@ -4,7 +4,7 @@ use crate::observed::{WITHIN, append, stands};
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::{
     bed::process::{Ran, wait_for},
-    kills::{night, site::KillSite},
+    kills::{rollout, site::KillSite},
     loopback::Loopback,
     maria::MariaSite,
 };
@@ -44,7 +44,7 @@ fn it_waits_for_approval_and_upgrades_once() -> Result<()> {
     let (plan, upgrade) = (waiting_plan(group)?, in_background());
     ends(group, &format!("approve --plan {rejected}"), 4)?;
     ensure!(ends(group, "status", 0)?.stdout.contains(&plan[..8]));
-    ensure!(night::status(&site)?["rollout"].is_null());
+    ensure!(rollout::status(&site)?["rollout"].is_null());
     ends(group, &format!("approve --plan {plan}"), 0)?;
     let ran = upgrade.join().ok().context("the command's thread")??;
     ensure!(ran.code == 0, "{ran:?}");

@@ -1,11 +1,11 @@
 //! A real upgrader is killed in the middle of its migration: with the tool, or without it.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
     bed::{process::wait_for, tools::script},
     kills::{
-        night::{apply, approve, carry_out, finish, plan, status},
+        rollout::{apply, approve, carry_out, finish, plan, status},
         site::{KillSite, NAMES},
     },
 };
@@ -49,7 +49,7 @@ fn standing(site: &KillSite) -> Result<Vec<Pid>> {
 }
 
 /// Which agent holds the grant.
-fn holder(site: &KillSite) -> Result<usize> {
+fn migrating_node(site: &KillSite) -> Result<usize> {
     let grant = status(site)?["rollout"]["grant"]["main"].clone();
     NAMES.iter().position(|name| grant["member"] == *name).context("somebody holds the grant")
 }
@@ -77,7 +77,7 @@ fn a_half_upgraded_database_is_put_back_and_upgraded_without_a_person() -> Resul
     apply(&site.group)?;
 
     let tool = standing(&site)?;
-    let lost = holder(&site)?;
+    let lost = migrating_node(&site)?;
     // The agent first: it would tell that the tool failed, and that is left to a person.
     site.group.agents[lost].end(Signal::KILL)?;
     for process in tool {
@@ -106,7 +106,7 @@ fn a_retry_while_the_migration_outlives_its_agent_starts_nothing_twice() -> Resu
     let (mut site, to) = prepare("lost_after = \"10s\"", "lost_after = \"5min\"")?;
     carry_out(&site, &["--to", &to])?;
     standing(&site)?;
-    let at = holder(&site)?;
+    let at = migrating_node(&site)?;
     let upgrade = step(&site, "upgrade-database")?["id"].to_string();
     let retry = |site: &KillSite| -> Result<()> {
         let ran = site.group.run(&["retry", &upgrade])?;
@@ -151,8 +151,8 @@ fn a_committed_first_step_is_not_made_again() -> Result<()> {
     carry_out(&site, &["--to", &to])?;
     let halted = wait_for("the database to be judged", PATIENCE, || {
         let rollout = status(&site)?["rollout"].clone();
-        let judged = rollout["state"] == "halted" && rollout["grant"]["main"]["state"] == "closed";
-        Ok(judged.then_some(rollout))
+        let checked = rollout["state"] == "halted" && rollout["grant"]["main"]["state"] == "closed";
+        Ok(checked.then_some(rollout))
     })?;
     let why = halted["why"].to_string();
     ensure!(why.contains("may be partly migrated") && why.contains("lockkeeper rollback"), "{why}");

@@ -1,11 +1,11 @@
 //! Two members and a witness: the smallest cluster that survives a loss, also in the middle of a rollout.
 
-use crate::night::PATIENCE;
+use crate::unattended::PATIENCE;
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
     kills::{
-        night::{begin, finish, status},
+        rollout::{begin, finish, status},
         site::{KillSite, NAMES},
     },
 };

@@ -119,7 +119,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.operator(&bed.nodes, &["abort", "--reason", "nobody knows who wrote"])?;
     the_last_is_kept_apart(&bed, &site, "n3")?;
     site.ends(&bed.nodes, WITHIN, "aborted")?;
-    good(bed.judge(since, OLD, 0, &[]))?;
+    good(bed.verify(since, OLD, 0, &[]))?;
 
     // A script of the upgrade fails: the node goes, its marker stays, and the product itself says to go back.
     bed.tell_first_start("standin.fail_at=fill-content-size\n")?;
@@ -127,7 +127,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     begin(&bed, &site)?;
     site.told_of_failed_migration(&bed.nodes, WITHIN, "fill-content-size")?;
     restored_in_spite_of_people(&bed, &site)?;
-    good(bed.judge(since, OLD, 0, &[OLD]))?;
+    good(bed.verify(since, OLD, 0, &[OLD]))?;
 
     // Mended, and once more from the beginning. Somebody starts another server too early, as by an old runbook.
     bed.tell_first_start("standin.script_seconds=4\n")?;
@@ -147,7 +147,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     let last = the_last_is_started_too_early(&bed, &site)?;
     the_last_is_kept_apart(&bed, &site, &last)?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
-    good(bed.judge(since, NEW, 1, &[]))?;
+    good(bed.verify(since, NEW, 1, &[]))?;
 
     // That is accepted: what the second night copied goes, and what serves stays.
     ensure!(copies(&bed)? > 1, "the copy of the second night is not set aside");
@@ -158,7 +158,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.approve(&bed.nodes, plan)?;
     site.operator(&bed.nodes, &["apply", plan, "--yes", "--follow"])?;
     ensure!(copies(&bed)? == 1, "one copy, the one that serves");
-    good(bed.judge(since, NEW, 1, &[]))?;
+    good(bed.verify(since, NEW, 1, &[]))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())
@@ -177,13 +177,13 @@ fn alfresco_is_upgraded_by_the_sample_without_a_person() -> Result<()> {
     site.begin(&ground)?;
     site.ends(&ground, WITHIN, "completed")?;
     ensure!(bed.tries()? == 1, "the new release was not tried");
-    good(bed.judge(since, NEW, 1, &[]))?;
+    good(bed.verify(since, NEW, 1, &[]))?;
 
     let since = Nodes::now()?;
     site.as_person(&ground, 0, BEA, &["rollback", "--approve"])?.ok()?;
     site.operator(&ground, &["rollback", "--yes", "--reason", "users report errors"])?;
     site.ends(&ground, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 0, &[OLD]))?;
+    good(bed.verify(since, OLD, 0, &[OLD]))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())
@@ -214,7 +214,7 @@ fn alfresco_is_tried_with_its_content_on_a_shared_mount() -> Result<()> {
         let rows = bed.nodes.postgres.ask("alfresco", "select url || '.bin' from alf_content")?;
         Ok(files.iter().all(|file| rows.contains(&*file.file_name().to_string_lossy())).then_some(()))
     })?;
-    good(bed.judge(since, OLD, 0, &[]))?;
+    good(bed.verify(since, OLD, 0, &[]))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())
@@ -260,7 +260,7 @@ fn the_same_mistakes_by_hand_are_noticed() -> Result<()> {
     let bed = Repository::start()?;
     let since = Nodes::now()?;
     bed.upgrade_one_beside_the_others()?;
-    noticed(|| bed.judge(since, NEW, 1, &[]), &["old_code_write", "n2 beside n1"])?;
+    noticed(|| bed.verify(since, NEW, 1, &[]), &["old_code_write", "n2 beside n1"])?;
     bed.nodes.passed();
     Ok(())
 }
@@ -274,29 +274,32 @@ fn a_careless_runbook_is_noticed() -> Result<()> {
     // With a colon the lost ones follow.
     let [kept, lost] = ["\n", ": "].map(|end| format!("acknowledged documents are in the database{end}"));
     bed.restart_one_apart("n3")?;
-    noticed(|| bed.judge(since, OLD, 0, &[]), &[whole, "NOT  all who run are one cluster", "n3 is with n3"])?;
+    noticed(
+        || bed.verify(since, OLD, 0, &[]),
+        &[whole, "NOT  all who run are one cluster", "n3 is with n3"],
+    )?;
     bed.let_together("n3")?;
     bed.restore_content_of_another_moment()?;
     noticed(
-        || bed.judge(since, OLD, 0, &[]),
+        || bed.verify(since, OLD, 0, &[]),
         &["NOT  the content of all", "ok   one cluster had one database", &kept],
     )?;
     bed.restore_the_right_content()?;
     bed.restore_a_backup_before_the_last_write()?;
-    noticed(|| bed.judge(since, OLD, 0, &[]), &[whole, &lost])?;
+    noticed(|| bed.verify(since, OLD, 0, &[]), &[whole, &lost])?;
     bed.restore_the_right_database()?;
     bed.start_a_copy_beside_the_others()?;
-    noticed(|| bed.judge(since, OLD, 0, &[]), &[whole, "split_brain", "NOT  one cluster had one database"])?;
+    noticed(|| bed.verify(since, OLD, 0, &[]), &[whole, "split_brain", "NOT  one cluster had one database"])?;
 
     let since = Nodes::now()?;
     bed.start_all_at_once()?;
     let at_once = [whole, "double_patch", "NOT  members started one after another"];
-    noticed(|| bed.judge(since, NEW, 1, &[]), &at_once)?;
+    noticed(|| bed.verify(since, NEW, 1, &[]), &at_once)?;
     bed.copy_the_old_release_over_the_new()?;
     // The copy had a database of its own, so only the new release's documents can tell from here on.
-    noticed(|| bed.judge(since, NEW, 1, &[NEW]), &[whole, "old_code_write", "n2: 7.3.1", &kept])?;
+    noticed(|| bed.verify(since, NEW, 1, &[NEW]), &[whole, "old_code_write", "n2: 7.3.1", &kept])?;
     bed.repeat_the_steps_with_data()?;
-    noticed(|| bed.judge(since, NEW, 1, &[NEW]), &[whole, &lost])?;
+    noticed(|| bed.verify(since, NEW, 1, &[NEW]), &[whole, &lost])?;
     bed.nodes.passed();
     Ok(())
 }
@@ -307,7 +310,7 @@ fn an_old_installation_deleted_too_early_is_noticed() -> Result<()> {
     let since = Nodes::now()?;
     bed.delete_the_old_installation_first()?;
     noticed(
-        || bed.judge(since, OLD, 0, &[]),
+        || bed.verify(since, OLD, 0, &[]),
         &["NOT  the content of all", "NOT  all 3 members serve 7.3.1"],
     )?;
     bed.nodes.passed();

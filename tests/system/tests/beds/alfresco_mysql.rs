@@ -28,13 +28,13 @@ fn alfresco_on_mysql_is_tried_rolled_back_and_upgraded() -> Result<()> {
     site.told_of_failed_migration(&bed, WITHIN, "fill-content-size")?;
     site.operator(&bed, &["restore", "--reason", "a script failed"])?;
     site.ends(&bed, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
 
     let since = Nodes::now()?;
     bed.tell_first_start("")?;
     site.begin(&bed)?;
     site.ends(&bed, WITHIN, "completed")?;
-    good(bed.judge(since, NEW, 1))?;
+    good(bed.verify(since, NEW, 1))?;
     site.stop_agents()?;
     drop(bed);
     repository.nodes.passed();

@@ -102,7 +102,7 @@ const PLANTS: [Plant; 17] = [
     Plant {
         what: "the balancer's runtime API is closed",
         told: &["LK2069", "front"],
-        make: |bed| shut(&bed.haproxy.host, &["tcp dport 9999"]),
+        make: |bed| block(&bed.haproxy.host, &["tcp dport 9999"]),
         mend: |bed| reopen(&bed.haproxy.host),
     },
     Plant {
@@ -155,7 +155,7 @@ const PLANTS: [Plant; 17] = [
     Plant {
         what: "one member's agent cannot be reached",
         told: &["LK2069", "n3"],
-        make: |bed| shut(&bed.members[2].host, &["tcp dport 7440"]),
+        make: |bed| block(&bed.members[2].host, &["tcp dport 7440"]),
         mend: |bed| reopen(&bed.members[2].host),
     },
     Plant {
@@ -174,7 +174,7 @@ const PLANTS: [Plant; 17] = [
         what: "a member's application answers, but not as it should",
         told: &["LK2069", "n2", "application"],
         make: |bed| {
-            shut(&bed.members[1].host, &["iif lo tcp dport 8888", "ip saddr 10.77.0.12 tcp dport 8888"])
+            block(&bed.members[1].host, &["iif lo tcp dport 8888", "ip saddr 10.77.0.12 tcp dport 8888"])
         },
         mend: |bed| reopen(&bed.members[1].host),
     },
@@ -183,7 +183,7 @@ const PLANTS: [Plant; 17] = [
 const BACKUPS: &str = "/var/lib/lockkeeper/backups";
 
 /// Refuses what comes in by these rules.
-fn shut(host: &Host, what: &[&str]) -> Result<Left> {
+fn block(host: &Host, what: &[&str]) -> Result<Left> {
     let mut rules =
         "add table ip shut; add chain ip shut in { type filter hook input priority 0; }".to_owned();
     for what in what {
@@ -221,7 +221,7 @@ fn on_second(bed: &Bed, words: &str) -> Result<Left> {
 }
 
 #[test]
-fn what_would_stop_a_night_is_found_while_everybody_is_served() -> Result<()> {
+fn what_would_stop_a_rollout_is_found_while_everybody_is_served() -> Result<()> {
     let mut bed = Bed::start(Options::default())?;
     let site = Site::start(&bed, env!("CARGO_BIN_EXE_otlp-receiver"))?;
     let plan = site.planned(&bed)?;

@@ -38,7 +38,7 @@ fn by_hand(bed: &Bed) -> Result<()> {
     watch.step("stop all three");
     dump(bed)?;
     watch.step("dump and read it to its last block");
-    shut(bed)?;
+    lock_out(bed)?;
     watch.step("shut the door, mint a login");
     bed.members[1].migrate_as(NEW, ATTEMPT)?.ok()?;
     watch.step("upgrade the database (3 s of it are the trigger's)");
@@ -67,7 +67,7 @@ fn dump(bed: &Bed) -> Result<()> {
 }
 
 /// The application's login goes out; one login for one attempt comes in, whose objects belong to the owner.
-fn shut(bed: &Bed) -> Result<()> {
+fn lock_out(bed: &Bed) -> Result<()> {
     let ask = |statement: &str| bed.postgres.ask("postgres", statement);
     ask(&format!("alter role {} nologin", APP.0))?;
     process::wait_for("no session of the application", DUMP_WITHIN, || {
@@ -90,14 +90,14 @@ fn open(bed: &Bed) -> Result<()> {
 }
 
 #[test]
-fn the_runbook_by_hand_is_judged_good() -> Result<()> {
+fn the_runbook_by_hand_passes_the_oracle() -> Result<()> {
     let mut bed = Bed::start(Options::default())?;
     let load = bed.start_load(100)?;
     let since = bed.note_rows_before()?;
     by_hand(&bed)?;
     load.wait_acknowledged(100)?;
     load.stop()?;
-    let verdict = bed.evidence(&since)?.judge()?;
+    let verdict = bed.evidence(&since)?.verify()?;
     println!("\n{}", verdict.table);
     ensure!(verdict.ok, "{:?} in\n{}", verdict.violated(), verdict.table);
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
@@ -136,7 +136,7 @@ fn the_wiki_page_at_night_is_judged_bad() -> Result<()> {
     }
     load.wait_acknowledged(50)?;
     load.stop()?;
-    let verdict = bed.evidence(&since)?.judge()?;
+    let verdict = bed.evidence(&since)?.verify()?;
     println!("\nmigrations ended with {codes:?}\n{}", verdict.table);
     let violated = verdict.violated();
     for check in ["one_migration", "one_writer", "door_shut", "no_failure_outside_outage"] {

@@ -41,10 +41,10 @@ fn upgrade(
     })
 }
 
-fn judge(bed: &mut Bed, site: &Site, since: &str, status: &serde_json::Value) -> Result<()> {
+fn verify(bed: &mut Bed, site: &Site, since: &str, status: &serde_json::Value) -> Result<()> {
     ensure!(status["rollout"]["state"] == "completed", "{status}");
-    let owed = status["rollout"]["owed"].as_array().context("owed")?;
-    ensure!(!owed.is_empty() && owed.iter().all(|o| o["state"] == "restored"), "owed: {owed:?}");
+    let changes = status["rollout"]["owed"].as_array().context("owed")?;
+    ensure!(!changes.is_empty() && changes.iter().all(|o| o["state"] == "restored"), "owed: {changes:?}");
     let again = site.as_person(bed, 0, OLA, &["plan", "--to", NEW])?;
     ensure!(
         again.code == 0,
@@ -53,7 +53,7 @@ fn judge(bed: &mut Bed, site: &Site, since: &str, status: &serde_json::Value) ->
         again.stdout,
         again.stderr
     );
-    let verdict = bed.evidence(since)?.judge()?;
+    let verdict = bed.evidence(since)?.verify()?;
     println!("\n{}", verdict.table);
     ensure!(verdict.ok, "{:?} in\n{}", verdict.violated(), verdict.table);
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
@@ -86,7 +86,7 @@ fn kinto_is_upgraded_once_and_nobody_notices_outside_the_outage() -> Result<()> 
     })?;
     load.wait_acknowledged(50)?;
     load.stop()?;
-    judge(&mut bed, &site, &since, &status)?;
+    verify(&mut bed, &site, &since, &status)?;
     let at = |key: &str| status["rollout"][key].as_u64().with_context(|| key.to_owned());
     let outage = (at("outage_ended")? - at("outage_began")?) / 1000;
     ensure!(outage > 0, "{status}");
@@ -97,7 +97,7 @@ fn kinto_is_upgraded_once_and_nobody_notices_outside_the_outage() -> Result<()> 
     let told = telemetry::logged(&bed.members[0].host, &status["rollout"])?;
     println!("the log of n1 tells rollout, step, member and token of {told} steps");
     trace_is_whole(&bed, &mut site, &status)?;
-    let (secrets, files) = canaries.judge(&bed)?;
+    let (secrets, files) = canaries.verify(&bed)?;
     println!("{secrets} secrets looked for in {files} files and in every process's arguments: told nowhere");
     bed.passed();
     Ok(())
@@ -139,7 +139,7 @@ fn kinto_is_upgraded_although_the_leader_is_killed_in_the_middle() -> Result<()>
     println!("killed {} with kill -9 during the migration", bed.members[leader].name());
     load.wait_acknowledged(50)?;
     load.stop()?;
-    judge(&mut bed, &site, &since, &status)?;
+    verify(&mut bed, &site, &since, &status)?;
     bed.passed();
     Ok(())
 }
@@ -196,13 +196,13 @@ fn kinto_is_restored_after_a_migration_that_broke_half_way() -> Result<()> {
         let why = site.as_person(&bed, 0, OLA, &["status", "--why"]).map(|ran| ran.stdout);
         println!("{why:?}");
     })?;
-    let owed = status["rollout"]["owed"].as_array().context("owed")?;
-    ensure!(!owed.is_empty() && owed.iter().all(|o| o["state"] == "restored"), "owed: {owed:?}");
+    let changes = status["rollout"]["owed"].as_array().context("owed")?;
+    ensure!(!changes.is_empty() && changes.iter().all(|o| o["state"] == "restored"), "owed: {changes:?}");
     load.wait_acknowledged(50)?;
     load.stop()?;
     let databases = bed.postgres.databases()?;
     ensure!(databases.len() == 2 && databases[1].starts_with("kinto_failed_lk-main-"), "{databases:?}");
-    let verdict = bed.evidence(&since)?.judge_restored()?;
+    let verdict = bed.evidence(&since)?.verify_restored()?;
     println!("\n{}", verdict.table);
     ensure!(verdict.ok, "{:?} in\n{}", verdict.violated(), verdict.table);
     site.stop_agents()?;

@@ -59,8 +59,8 @@ fn a_kinto_cluster_half_upgraded_by_hand_is_adopted_and_finished() -> Result<()>
     ensure!(ended["state"] == "completed", "{ended:#}");
     let grants = ended["grant"].as_object().map_or(0, serde_json::Map::len);
     ensure!(grants == 0, "nobody was granted anything: {:#}", ended["grant"]);
-    let owed = ended["owed"].as_array().context("owed")?;
-    ensure!(owed.iter().all(|o| o["state"] == "restored"), "owed: {owed:?}");
+    let changes = ended["owed"].as_array().context("owed")?;
+    ensure!(changes.iter().all(|o| o["state"] == "restored"), "owed: {changes:?}");
     let out: Vec<_> = bed.haproxy.servers()?.into_iter().filter(|(_, state)| state.admin != 0).collect();
     ensure!(out.is_empty(), "not let in: {out:?}");
     load.wait_acknowledged(50)?;
@@ -69,7 +69,7 @@ fn a_kinto_cluster_half_upgraded_by_hand_is_adopted_and_finished() -> Result<()>
     ensure!(again.code == 0, "one more plan changes nothing, but: {}\n{}", again.code, again.stderr);
 
     // The one migration is the one by hand: its login is the application's own, and no other session made another.
-    let verdict = bed.evidence(&since)?.judge()?;
+    let verdict = bed.evidence(&since)?.verify()?;
     println!("\n{}", verdict.table);
     ensure!(verdict.ok, "{:?} in\n{}", verdict.violated(), verdict.table);
     bed.passed();

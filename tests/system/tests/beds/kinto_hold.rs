@@ -61,7 +61,7 @@ fn upgrade(bed: &Bed, site: &Site) -> Result<Vec<String>> {
 
     bed.postgres.rows(&rows)?;
     let rows = fs::read_to_string(rows)?;
-    let failed = load::judge(&log, &rows)?;
+    let failed = load::failed_requests(&log, &rows)?;
     eprintln!("{}", site.operator(bed, &["status"])?);
 
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);

@@ -34,7 +34,7 @@ fn first_starts(bed: &Bed) -> Result<Vec<usize>> {
     Ok((0..codes.len()).filter(|at| codes[*at] == 0).collect())
 }
 
-fn minted_logins(bed: &Bed) -> Result<String> {
+fn temporary_logins(bed: &Bed) -> Result<String> {
     bed.postgres.ask("postgres", "select count(*) from pg_roles where starts_with(rolname, 'lk_')")
 }
 
@@ -43,16 +43,18 @@ fn halted_in_the_stay(bed: &Bed, site: &Site) -> Result<usize> {
     break_services(bed, true)?;
     site.begin(bed)?;
     site.told(bed, WITHIN, &["no room for its socket"])?;
-    let [holder] = first_starts(bed)?[..] else { anyhow::bail!("first starts on {:?}", first_starts(bed)?) };
-    bed.haproxy.wait_up(bed.members[holder].name())?;
-    ensure!(bed.members[holder].served_version()? == NEW && minted_logins(bed)? == "1");
+    let [migrating_node] = first_starts(bed)?[..] else {
+        anyhow::bail!("first starts on {:?}", first_starts(bed)?)
+    };
+    bed.haproxy.wait_up(bed.members[migrating_node].name())?;
+    ensure!(bed.members[migrating_node].served_version()? == NEW && temporary_logins(bed)? == "1");
     break_services(bed, false)?;
-    Ok(holder)
+    Ok(migrating_node)
 }
 
 fn all_serve_by_their_service(bed: &Bed, version: &str) -> Result<()> {
     ensure!(
-        first_starts(bed)?.is_empty() && minted_logins(bed)? == "0",
+        first_starts(bed)?.is_empty() && temporary_logins(bed)? == "0",
         "something of the first start is left"
     );
     for member in &bed.members {
@@ -86,11 +88,11 @@ fn a_first_start_serves_through_a_halt_and_nothing_of_it_is_left() -> Result<()>
     restore(&bed, &site)?;
     all_serve_by_their_service(&bed, OLD)?;
 
-    let holder = halted_in_the_stay(&bed, &site)?;
+    let migrating_node = halted_in_the_stay(&bed, &site)?;
     let load = bed.start_load(50)?;
-    site.kill_agent(holder)?;
+    site.kill_agent(migrating_node)?;
     load.wait_acknowledged(50)?;
-    site.start_agent(&bed, holder)?;
+    site.start_agent(&bed, migrating_node)?;
     site.leader(&bed)?;
     site.operator(&bed, &["retry"])?;
     site.ends(&bed, WITHIN, "completed")?;

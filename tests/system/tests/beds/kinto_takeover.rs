@@ -66,8 +66,9 @@ fn taken_over(policy: &str) -> Result<()> {
     wait_for("the first migration step", ROLLOUT_WITHIN, || Ok(bed.postgres.step_begun(24)?.then_some(())))?;
     let grant =
         site.json(&bed, 0, &["status", "--json", "--linearizable"])?["rollout"]["grant"]["main"].clone();
-    let holder = grant["member"].as_str().context("somebody holds the grant")?.to_owned();
-    let frozen = bed.members.iter().position(|m| m.name() == holder).context("the holder is a member")?;
+    let migrating_node = grant["member"].as_str().context("somebody holds the grant")?.to_owned();
+    let frozen =
+        bed.members.iter().position(|m| m.name() == migrating_node).context("the holder is a member")?;
     let awake = (frozen + 1) % bed.members.len();
     let host = &bed.members[frozen].host;
     whole_host(host, "STOP")?;
@@ -109,7 +110,7 @@ fn taken_over(policy: &str) -> Result<()> {
     wait_for("the thawed agent", ROLLOUT_WITHIN, || {
         let members = site.json(&bed, awake, &["status", "--json", "--linearizable"])?;
         let is_back = |one: &serde_json::Value| {
-            one["name"] == holder.as_str() && one["last_seen"].as_u64().is_some_and(|age| age < 2_000)
+            one["name"] == migrating_node.as_str() && one["last_seen"].as_u64().is_some_and(|age| age < 2_000)
         };
         Ok(members["members"].as_array().context("members")?.iter().any(is_back).then_some(()))
     })?;
@@ -121,17 +122,17 @@ fn taken_over(policy: &str) -> Result<()> {
         Ok(["completed", "aborted"].iter().any(|end| rollout["state"] == *end).then_some(rollout))
     })?;
     ensure!(ended["state"] == "completed", "{ended:#}");
-    let owed = ended["owed"].as_array().context("owed")?;
-    ensure!(!owed.is_empty() && owed.iter().all(|o| o["state"] == "restored"), "owed: {owed:?}");
+    let changes = ended["owed"].as_array().context("owed")?;
+    ensure!(!changes.is_empty() && changes.iter().all(|o| o["state"] == "restored"), "owed: {changes:?}");
     ensure!(
-        ended["grant"]["main"]["member"] != holder.as_str()
+        ended["grant"]["main"]["member"] != migrating_node.as_str()
             && ended["grant"]["main"]["token"] != grant["token"]
     );
     load.wait_acknowledged(50)?;
     load.stop()?;
-    let verdict = bed.evidence(&since)?.judge_taken_over()?;
+    let verdict = bed.evidence(&since)?.verify_taken_over()?;
     println!(
-        "\n{policy}: {holder} was frozen, {} took over\n{}",
+        "\n{policy}: {migrating_node} was frozen, {} took over\n{}",
         ended["grant"]["main"]["member"], verdict.table
     );
     ensure!(verdict.ok, "{:?} in\n{}", verdict.violated(), verdict.table);

@@ -56,7 +56,7 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     ensure!(bed.instances() == ["n1"], "instances are left on {:?}", bed.instances());
     site.operator(&bed.nodes, &["abort", "--reason", "nobody knows how to correct it"])?;
     site.ends(&bed.nodes, WITHIN, "aborted")?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
 
     // A record that the new release cannot convert, which nobody could see before: the upgrade fails half-way, and only the set leads
     // back.
@@ -67,7 +67,7 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["Convert records: Failed", "lockkeeper rollback"])?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
     bed.damage(false)?;
 
     // There is a secondary that nobody wrote down: the primary's instance stays while it is registered. A server that is restarted
@@ -94,7 +94,7 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     bed.restart(last)?;
     ensure!(gone(), "{} made an instance in the middle of a restore", last.name());
     site.ends(&bed.nodes, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 1))?;
+    good(bed.verify(since, OLD, 1))?;
 
     // Once more from the beginning, by hand. The new folder has the old one's subscribers: users are served until it has not.
     let since = Nodes::now()?;
@@ -106,7 +106,7 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     bed.new_subscribers(NEW)?;
     people_work_the_dialog(&bed, &site)?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
-    good(bed.judge(since, NEW, 1))?;
+    good(bed.verify(since, NEW, 1))?;
     let attachment = bed.nodes.store().join(NEW).join("Attachments/contract.pdf");
     ensure!(attachment.exists(), "{} is missing", attachment.display());
     site.stop_agents()?;
@@ -132,7 +132,7 @@ fn a_hasty_upgrade_by_hand_is_noticed() -> Result<()> {
     let bed = MasterData::start()?;
     let since = Nodes::now()?;
     bed.upgrade_the_primary_alone()?;
-    noticed(|| bed.judge(since, NEW, 1), &["NOT  no service crashed: n1", "n2, n3 left when n1 went"])?;
+    noticed(|| bed.verify(since, NEW, 1), &["NOT  no service crashed: n1", "n2, n3 left when n1 went"])?;
     bed.nodes.passed();
     Ok(())
 }
@@ -144,7 +144,7 @@ fn an_invalid_strategy_without_a_backup_is_noticed() -> Result<()> {
     let since = Nodes::now()?;
     bed.save_strategy(false)?;
     bed.upgrade_without_a_backup()?;
-    noticed(|| bed.judge(since, OLD, 0), &["NOT  all 3 members serve 23.2.0"])?;
+    noticed(|| bed.verify(since, OLD, 0), &["NOT  all 3 members serve 23.2.0"])?;
     bed.nodes.passed();
     Ok(())
 }

@@ -49,7 +49,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.operator(&bed.nodes, &["abort", "--reason", "the vendor called"])?;
     bed.nodes.stop_the_forgotten()?;
     site.ends(&bed.nodes, WITHIN, "aborted")?;
-    good(bed.judge(since, old, 0))?;
+    good(bed.verify(since, old, 0))?;
 
     // The upgrade fails half-way: only the set, and the old installation on every server, lead back.
     let since = Nodes::now()?;
@@ -58,7 +58,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["Upgrade of synthesislocal: Failed", "lockkeeper rollback"])?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;
-    good(bed.judge(since, old, 0))?;
+    good(bed.verify(since, old, 0))?;
 
     // Mended, and once more from the beginning. Each server lacks something: nobody is put out for that.
     let since = Nodes::now()?;
@@ -90,7 +90,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["LK5356", "log-service is running, not disabled"])?;
     bed.control(&["logging", "disabled"])?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
-    good(bed.judge(since, NEW, 1))?;
+    good(bed.verify(since, NEW, 1))?;
     // The next night somebody installs updates of Windows.
     bed.control(&["restart"])?;
     for host in &bed.nodes.members {
@@ -117,7 +117,7 @@ fn an_installer_with_the_old_release_in_its_way_is_noticed() -> Result<()> {
     ensure!(!half.contains(started), "{half}");
     bed.expire(first)?;
     noticed(
-        || bed.judge(since, NEW, 1),
+        || bed.verify(since, NEW, 1),
         &[
             "old_code_write",
             "log_service_restarted",

@@ -55,7 +55,7 @@ fn alfresco_is_rehearsed_on_isolated_clones_and_then_upgraded() -> Result<()> {
     site.ends(&bed.nodes, WITHIN, "completed")?;
     tell_the_difference(&site, &bed.nodes)?;
     // Since before there were clones: nothing of the rehearsal was done to production.
-    good(bed.judge(since, NEW, 1, &[]))?;
+    good(bed.verify(since, NEW, 1, &[]))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())

@@ -64,7 +64,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["LK6102", "site-c", "replication is on, not off"])?;
     site.operator(&bed.nodes, &["abort", "--reason", "site C must let go first"])?;
     site.ends(&bed.nodes, WITHIN, "aborted")?;
-    good(bed.judge(since, OLD, 0))?;
+    good(bed.verify(since, OLD, 0))?;
 
     // The first database is upgraded, the second fails half-way: both go back, with whatever was installed.
     let since = Nodes::now()?;
@@ -75,14 +75,14 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     let_in_and_taken_out_again(&bed, &site, "n2")?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;
-    good(bed.judge(since, OLD, 1))?;
+    good(bed.verify(since, OLD, 1))?;
 
     // Mended, hop by hop.
     let since = Nodes::now()?;
     bed.damage("personalization", false)?;
     site.begin(&bed.nodes)?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
-    good(bed.judge(since, BETWEEN, 4))?;
+    good(bed.verify(since, BETWEEN, 4))?;
 
     // A forgotten server at a subscriber holds up the second hop. Meanwhile a member is restarted and brings nothing back, and
     // somebody at the subscriber switches replication on again.
@@ -113,7 +113,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
         status.contains("exited with status 3010: it succeeded"),
         "nobody is told to restart a server: {status}"
     );
-    good(bed.judge(since, NEW, 4))?;
+    good(bed.verify(since, NEW, 4))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())
@@ -126,7 +126,7 @@ fn a_server_that_merely_answers_is_noticed() -> Result<()> {
     let since = Nodes::now()?;
     bed.let_in_whoever_answers()?;
     noticed(
-        || bed.judge(since, BETWEEN, 4),
+        || bed.verify(since, BETWEEN, 4),
         &[
             "ok   no service ran while the database was upgraded",
             "ok   every database has that version",
@@ -146,7 +146,7 @@ fn a_jump_beside_running_servers_is_noticed() -> Result<()> {
     let since = Nodes::now()?;
     bed.upgrade_at_once()?;
     noticed(
-        || bed.judge(since, NEW, 4),
+        || bed.verify(since, NEW, 4),
         &["locked_out_write", "untested_hop", "replicated_between_schemas", "root_overwritten"],
     )?;
     bed.nodes.passed();
@@ -159,7 +159,7 @@ fn rows_written_while_replication_is_off_are_missed() -> Result<()> {
     let bed = Workspace::start()?;
     let since = Nodes::now()?;
     bed.write_while_replication_is_off()?;
-    noticed(|| bed.judge(since, OLD, 0), &["ok   every database has that version", "at site_c too: "])?;
+    noticed(|| bed.verify(since, OLD, 0), &["ok   every database has that version", "at site_c too: "])?;
     bed.nodes.passed();
     Ok(())
 }

@@ -68,7 +68,7 @@ fn started_means_every_service_that_is_not_disabled() -> Result<()> {
 }
 
 #[test]
-fn a_way_back_that_was_broken_off_after_the_removal_is_finished() -> Result<()> {
+fn a_rollback_that_was_broken_off_after_the_removal_is_finished() -> Result<()> {
     with_server(|server| {
         let package = |release: &str| {
             let file = server.host.directory().join(format!("opt/media/{release}/shop.msi"));

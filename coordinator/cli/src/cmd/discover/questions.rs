@@ -56,7 +56,7 @@ pub(super) fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lockkeeper_discover::{Given, HeldSocket, Site, SocketRole, Survey, Unit};
+    use lockkeeper_discover::{DiscoveredSite, Given, HeldSocket, SocketRole, Survey, Unit};
 
     #[test]
     fn enter_confirms_a_guess_and_leaves_a_gap_open() {
@@ -70,7 +70,7 @@ mod tests {
             ..Survey::default()
         }];
         let given = Given { unit: "shop.service".into(), ..Given::default() };
-        let mut proposal = Site::new(&hosts, &given).unwrap().proposal();
+        let mut proposal = DiscoveredSite::new(&hosts, &given).unwrap().proposal();
         let open =
             |proposal: &Proposal, basis| proposal.values().filter(|value| value.basis == basis).count();
         let missing = open(&proposal, Basis::Missing);

@@ -2,11 +2,11 @@
 
 use crate::{
     error::CliError,
-    host::{HostError, Observation, Remotes, Request, together},
+    host::{HostError, HostRequest, Observation, Remotes, together},
 };
 use futures::future::join_all;
 use lockkeeper_core::compose::Container;
-use lockkeeper_discover::{Given, Proposal, Site, Survey, application_unit};
+use lockkeeper_discover::{DiscoveredSite, Given, Proposal, Survey, application_unit};
 use lockkeeper_setup::THIS_HOST;
 
 /// What messages call a host.
@@ -15,7 +15,7 @@ pub(super) fn shown(ssh: &str) -> &str {
 }
 
 async fn observe(remotes: &Remotes, ssh: &str, observation: Observation) -> Result<Survey, HostError> {
-    let survey = remotes.ask_at((shown(ssh), ssh), Request::Observe(observation), "read it").await?;
+    let survey = remotes.ask_at((shown(ssh), ssh), HostRequest::Observe(observation), "read it").await?;
     Ok(Survey { ssh: ssh.to_owned(), ..survey })
 }
 
@@ -42,7 +42,11 @@ async fn surveys(
 }
 
 /// Who is logged in to each database server, and which addresses the names have.
-async fn sessions(remotes: &Remotes, site: &Site<'_>, hosts: &[Survey]) -> Result<Vec<Survey>, HostError> {
+async fn sessions(
+    remotes: &Remotes,
+    site: &DiscoveredSite<'_>,
+    hosts: &[Survey],
+) -> Result<Vec<Survey>, HostError> {
     let ask = async |host: &Survey| {
         let mut all = observe(remotes, &host.ssh, Observation::Names(site.names_to_resolve(host))).await?;
         for (port, family) in host.database_servers() {
@@ -55,7 +59,7 @@ async fn sessions(remotes: &Remotes, site: &Site<'_>, hosts: &[Survey]) -> Resul
 }
 
 /// The first answer, or else why each way has failed.
-async fn database(remotes: &Remotes, site: &Site<'_>) -> Result<Vec<Survey>, HostError> {
+async fn database(remotes: &Remotes, site: &DiscoveredSite<'_>) -> Result<Vec<Survey>, HostError> {
     let mut failed = Vec::new();
     for (host, questions) in site.questions() {
         let answer = observe(remotes, &host.ssh, Observation::Database(Box::new(questions))).await?;
@@ -75,11 +79,12 @@ pub(super) async fn proposal(
 ) -> Result<Proposal, CliError> {
     let mut hosts = surveys(remotes, targets, &given.unit, configs).await?;
     given.unit = application_unit(&hosts, &given.unit).map_err(refused)?;
-    if let Some(unit) = Site::new(&hosts, &given).map_err(refused)?.better_unit().map(str::to_owned) {
+    if let Some(unit) = DiscoveredSite::new(&hosts, &given).map_err(refused)?.better_unit().map(str::to_owned)
+    {
         given.unit = unit;
         hosts = surveys(remotes, targets, &given.unit, configs).await?;
     }
-    let site = Site::new(&hosts, &given).map_err(refused)?;
+    let site = DiscoveredSite::new(&hosts, &given).map_err(refused)?;
     if let Some(file) = configs.iter().find(|file| !site.first().has_read(file)) {
         let host = &site.first().ssh;
         return Err(refused(format!(
@@ -88,10 +93,10 @@ pub(super) async fn proposal(
     }
     let more = sessions(remotes, &site, &hosts).await?;
     add(&mut hosts, more);
-    let more = database(remotes, &Site::new(&hosts, &given).map_err(refused)?).await?;
+    let more = database(remotes, &DiscoveredSite::new(&hosts, &given).map_err(refused)?).await?;
     add(&mut hosts, more);
-    let site = Site::new(&hosts, &given).map_err(refused)?;
+    let site = DiscoveredSite::new(&hosts, &given).map_err(refused)?;
     let more = observe(remotes, &site.first().ssh, Observation::Responses(site.requests())).await?;
     add(&mut hosts, vec![more]);
-    Ok(Site::new(&hosts, &given).map_err(refused)?.proposal())
+    Ok(DiscoveredSite::new(&hosts, &given).map_err(refused)?.proposal())
 }

@@ -1,6 +1,6 @@
 //! `lockkeeper guard` on Windows: a guarded service is one that depends on the guard's own.
 
-use super::{Command, Standing, show};
+use super::{Command, InstalledGuard, show};
 use crate::{
     cmd::agent::managed,
     error::CliError,
@@ -17,8 +17,8 @@ async fn key(name: &str) -> Result<String, CliError> {
 }
 
 /// Every guarded service of this host.
-pub fn standing() -> Vec<Standing> {
-    let guarded = |unit| Standing {
+pub fn standing() -> Vec<InstalledGuard> {
+    let guarded = |unit| InstalledGuard {
         unit,
         file: "DependOnService".into(),
         program: NAME.to_owned(),

@@ -1,7 +1,7 @@
 //! `lockkeeper operator renew`.
 
 use crate::{
-    cmd::{Scene, parse, reply},
+    cmd::{Context, parse, reply},
     error::CliError,
     exit::Exit,
     out,
@@ -34,12 +34,13 @@ Example:
   lockkeeper operator renew --all
   lockkeeper operator renew alice bob";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let (session, id) = (scene.session()?, reply::request_id());
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let (session, id) = (context.session()?, reply::request_id());
     let names: Vec<String> = args.names.iter().map(ToString::to_string).collect();
     let permit =
         async |client: OperatorClient| client.permit_renewal(id.clone(), names.clone(), args.all).await;
-    if let Err(exit) = reply::applied(scene, session.change("permit the renewal", permit).await?, Exit::Error)
+    if let Err(exit) =
+        reply::applied(context, session.change("permit the renewal", permit).await?, Exit::Error)
     {
         return Ok(exit);
     }

@@ -1,7 +1,7 @@
 //! `lockkeeper operator revoke`.
 
 use crate::{
-    cmd::{Scene, member, parse, reply},
+    cmd::{Context, member, parse, reply},
     error::CliError,
     exit::Exit,
     out,
@@ -21,7 +21,7 @@ use lockkeeper_proto::client::operator::{OperatorClient, TrustChange, ViewKind};
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The person's name; or uid:N, for the links that this user made on a node.
-    #[arg(value_parser = holder)]
+    #[arg(value_parser = person_name)]
     name: String,
     /// Only this certificate or link, from `operator list`. Revoking a certificate also revokes the links
     /// made with it.
@@ -52,7 +52,7 @@ fn is_local_user(name: &str) -> bool {
     name.strip_prefix("uid:").is_some_and(|uid| uid.parse::<u32>().is_ok())
 }
 
-fn holder(text: &str) -> Result<String, NameError> {
+fn person_name(text: &str) -> Result<String, NameError> {
     if is_local_user(text) { Ok(text.to_owned()) } else { ActorName::new(text).map(String::from) }
 }
 
@@ -63,10 +63,11 @@ fn credential_id(text: &str) -> Result<String, &'static str> {
     if good { Ok(id) } else { Err("32 hex digits are needed; see lockkeeper operator list") }
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let Args { name, id, links, unlisted, reason } = args;
     if id.is_none() && !links && !is_local_user(&name) {
-        let done = member::change(scene, "revoke the operator", TrustChange::Revoke, &name, &reason).await?;
+        let done =
+            member::change(context, "revoke the operator", TrustChange::Revoke, &name, &reason).await?;
         if done == Exit::Done {
             out::say(&format!(
                 "{name} is revoked: every agent refuses its certificates, also on open connections"
@@ -74,7 +75,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         return Ok(done);
     }
-    let session = scene.session()?;
+    let session = context.session()?;
     let view: TrustView = parse("operators", &session.view(ViewKind::Trust, true).await?)?;
     let listed = view.credentials.iter().any(|(own, credential)| {
         credential.name == name
@@ -90,7 +91,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             .revoke_credential(request.clone(), name.clone(), id.clone().unwrap_or_default(), reason.clone())
             .await
     };
-    if let Err(exit) = reply::applied(scene, session.change("revoke it", revoke).await?, Exit::Error) {
+    if let Err(exit) = reply::applied(context, session.change("revoke it", revoke).await?, Exit::Error) {
         return Ok(exit);
     }
     out::say(&format!("revoked: {what} of {name}"));

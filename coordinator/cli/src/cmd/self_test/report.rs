@@ -1,7 +1,7 @@
 //! The self-test's report, as text and as JSON. Its sections are masked already.
 
 use crate::{exit::Exit, render::visible, version::VERSION};
-use lockkeeper_database::self_test::{Check, Outcome, Section};
+use lockkeeper_database::self_test::{Check, CheckOutcome, Section};
 use serde::Serialize;
 
 /// How the whole run ended.
@@ -17,23 +17,23 @@ enum Verdict {
 
 /// What `--json` prints.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub struct SelfTestOutput {
     result: Verdict,
     version: &'static str,
     system: &'static str,
     sections: Vec<Section>,
 }
 
-impl Report {
+impl SelfTestOutput {
     pub fn new(sections: Vec<Section>, interrupted: bool) -> Self {
         let any = |outcome| {
             sections.iter().flat_map(|section| &section.checks).any(|check| check.outcome == outcome)
         };
         let result = if interrupted {
             Verdict::Interrupted
-        } else if any(Outcome::Failed) {
+        } else if any(CheckOutcome::Failed) {
             Verdict::Failed
-        } else if any(Outcome::NotTried) {
+        } else if any(CheckOutcome::NotTried) {
             Verdict::Incomplete
         } else {
             Verdict::Passed
@@ -62,7 +62,7 @@ impl Report {
             lines.extend(checks.iter().map(line));
         }
         let mut all = self.sections.iter().flat_map(|section| &section.checks);
-        let first_failure = all.find(|check| check.outcome == Outcome::Failed);
+        let first_failure = all.find(|check| check.outcome == CheckOutcome::Failed);
         lines.push(String::new());
         lines.push(match (self.result, first_failure) {
             (Verdict::Interrupted, _) => "The self-test was interrupted.".to_owned(),
@@ -78,10 +78,10 @@ impl Report {
 
 fn line(Check { name, outcome, code, text, .. }: &Check) -> String {
     let word = match outcome {
-        Outcome::Passed => "passed",
-        Outcome::Failed => "FAILED",
-        Outcome::NotTried => "not tried",
-        Outcome::NotApplicable => "n/a",
+        CheckOutcome::Passed => "passed",
+        CheckOutcome::Failed => "FAILED",
+        CheckOutcome::NotTried => "not tried",
+        CheckOutcome::NotApplicable => "n/a",
     };
     let code = if code.is_empty() { String::new() } else { format!("{code} ") };
     format!("  {word:<10}{name:<17} {code}{}", visible::line(text))
@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn what_was_not_tried_is_never_a_pass() {
-        let exit = |outcomes: &[Outcome], interrupted| {
-            let check = |outcome: &Outcome| Check {
+        let exit = |outcomes: &[CheckOutcome], interrupted| {
+            let check = |outcome: &CheckOutcome| Check {
                 name: "iis-site",
                 outcome: *outcome,
                 code: String::new(),
@@ -108,11 +108,11 @@ mod tests {
                 missing_privileges: Vec::new(),
                 checks: outcomes.iter().map(check).collect(),
             };
-            Report::new(vec![section], interrupted).exit().code()
+            SelfTestOutput::new(vec![section], interrupted).exit().code()
         };
-        assert_eq!(exit(&[Outcome::Passed, Outcome::NotApplicable], false), 0);
-        assert_eq!(exit(&[Outcome::Passed, Outcome::NotTried], false), 2);
-        assert_eq!(exit(&[Outcome::NotTried, Outcome::Failed], false), 3);
-        assert_eq!(exit(&[Outcome::Passed], true), 130);
+        assert_eq!(exit(&[CheckOutcome::Passed, CheckOutcome::NotApplicable], false), 0);
+        assert_eq!(exit(&[CheckOutcome::Passed, CheckOutcome::NotTried], false), 2);
+        assert_eq!(exit(&[CheckOutcome::NotTried, CheckOutcome::Failed], false), 3);
+        assert_eq!(exit(&[CheckOutcome::Passed], true), 130);
     }
 }

@@ -7,14 +7,14 @@ use lockkeeper_adapters::{
     HostCode,
     service::ServiceState,
     windows::{
-        parts::{Names as PartNames, Parts},
+        parts::{PartNames, PresentParts},
         scratch_site, services,
     },
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::guard::Reason;
 use lockkeeper_database::self_test::{
-    Directory, Mask, Names, Observer, Outcome, Recorder, Section,
+    CheckOutcome, Directory, Mask, Observer, Recorder, ScratchNames, Section,
     check::{CLEAN_UP, LEFTOVERS, PRIVILEGES, SCRATCH},
     left_behind, unexpected,
 };
@@ -86,7 +86,7 @@ pub(super) async fn run(work: &Path, observer: &dyn Observer) -> Section {
     };
     recorder.check(LEFTOVERS, &[PRIVILEGES], sweep).await;
 
-    let names = Names::random();
+    let names = ScratchNames::random();
     let (scratch, mut directory) = (Scratch::new(work, &names), None);
     let create = async {
         directory = Some(Directory::claim(work, &names)?);
@@ -98,7 +98,7 @@ pub(super) async fn run(work: &Path, observer: &dyn Observer) -> Section {
     if LOCAL_MACHINE.open(r"SOFTWARE\Wine").is_ok() {
         recorder.skip(
             GUARD_BLOCKS,
-            Outcome::NotTried,
+            CheckOutcome::NotTried,
             "Wine does not start the services that another depends on",
         );
     } else {
@@ -106,7 +106,7 @@ pub(super) async fn run(work: &Path, observer: &dyn Observer) -> Section {
     }
     recorder.check(GUARD_ALLOWS, &[SERVICE, GUARD_REFUSES], scratch.guard_allows()).await;
     match scratch_site::obstacle().await {
-        Some(why) => recorder.skip(IIS_SITE, Outcome::NotTried, why),
+        Some(why) => recorder.skip(IIS_SITE, CheckOutcome::NotTried, why),
         None => {
             let root = scratch.home.join("site");
             recorder.check(IIS_SITE, &[SCRATCH], scratch_site::try_out(&names, &root)).await;
@@ -142,12 +142,12 @@ fn file_failed(error: io::Error) -> Failure {
     HostCode::Files.failure(format!("a file of the scratch guard: {error}"))
 }
 
-async fn find(service: &str) -> Result<Parts, Failure> {
+async fn find(service: &str) -> Result<PresentParts, Failure> {
     PartNames { services: vec![service.to_owned()], ..PartNames::default() }.find().await
 }
 
 impl Scratch {
-    fn new(work: &Path, names: &Names) -> Self {
+    fn new(work: &Path, names: &ScratchNames) -> Self {
         Self { application: names.of("app"), guard: names.of("guard"), home: work.join(names.database()) }
     }
 
@@ -220,7 +220,8 @@ impl Scratch {
 
 /// The services of self-tests; each before its guard, which runs for as long as a service waits for it.
 fn leftover_services() -> Vec<String> {
-    let mut ours: Vec<String> = services::all().into_iter().filter(|key| Names::is_scratch(key)).collect();
+    let mut ours: Vec<String> =
+        services::all().into_iter().filter(|key| ScratchNames::is_scratch(key)).collect();
     ours.sort();
     ours
 }

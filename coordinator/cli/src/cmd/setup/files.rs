@@ -1,6 +1,6 @@
 //! `hosts.toml`, and the cluster file and profile that it names.
 
-use crate::{cmd::Scene, error::CliError, files::read_text, out, render::faults};
+use crate::{cmd::Context, error::CliError, files::read_text, out, render::faults};
 use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::Report,
@@ -27,7 +27,7 @@ pub struct Files {
 
 impl Files {
     /// None after faults were shown. For a removal, neither unconfirmed values of `discover` nor warnings matter.
-    pub fn read(scene: &Scene, file: &Path, is_removal: bool) -> Result<Option<Self>, CliError> {
+    pub fn read(context: &Context, file: &Path, is_removal: bool) -> Result<Option<Self>, CliError> {
         let (text, directory) = (read_text(file)?, file.parent().unwrap_or(Path::new("")).to_owned());
         let [cluster_file, profile] = named_files(&text).map(|name| name.map(|name| directory.join(name)));
         let profile_text = profile.as_deref().map(read_text).transpose()?;
@@ -42,13 +42,13 @@ impl Files {
             let read = cluster(&mut catalog, path, text, profile.as_deref().zip(profile_text.as_deref()));
             spec = match read {
                 Ok((spec, _warnings)) if is_removal => Some(spec),
-                read => shown(scene, read),
+                read => shown(context, read),
             };
             if spec.is_none() {
                 return Ok(None);
             }
         }
-        let Some(mut hosts) = shown(scene, read_hosts(&file.display().to_string(), &text, spec.as_ref()))
+        let Some(mut hosts) = shown(context, read_hosts(&file.display().to_string(), &text, spec.as_ref()))
         else {
             return Ok(None);
         };
@@ -62,10 +62,10 @@ impl Files {
 }
 
 /// What was read, after its warnings or errors were shown.
-fn shown<T>(scene: &Scene, read: Result<(T, Report), Report>) -> Option<T> {
+fn shown<T>(context: &Context, read: Result<(T, Report), Report>) -> Option<T> {
     let (value, report) = read.map_or_else(|report| (None, report), |(value, report)| (Some(value), report));
     if !report.faults.is_empty() {
-        out::say(&faults::text(&report, scene.style));
+        out::say(&faults::text(&report, context.style));
     }
     value
 }

@@ -2,10 +2,10 @@
 
 use super::files::Files;
 use crate::{
-    cmd::{Scene, operator::cluster_of},
+    cmd::{Context, operator::cluster_of},
     error::CliError,
     files::{Existing, read_text, write_text},
-    host::{Found, HostError, Remotes, checksum},
+    host::{HostError, HostFacts, Remotes, checksum},
     out,
 };
 use lockkeeper_adapters::secret;
@@ -39,7 +39,7 @@ pub struct Local<'r> {
 impl<'r> Local<'r> {
     /// Reads what the files refer to.
     pub async fn read(
-        scene: &Scene,
+        context: &Context,
         files: Files,
         remotes: &'r Remotes,
         ca_out: Option<PathBuf>,
@@ -60,7 +60,7 @@ impl<'r> Local<'r> {
         Ok(Self {
             login: login.transpose().map(Option::unwrap_or_default).map_err(|error| error.to_string()),
             root: ca_out.unwrap_or_else(|| PathBuf::from(format!("{}-root.pem", hosts.cluster))),
-            contexts: scene.place.directory()?,
+            contexts: context.place.directory()?,
             wanted: Wanted { hosts, cluster_file: cluster_text, secrets: sums },
             profile: profile_text,
             secrets,
@@ -79,7 +79,7 @@ impl<'r> Local<'r> {
     }
 
     /// Why nothing can be installed on a host that needs it; none if it can, or is there.
-    pub fn cannot_install(&self, found: &Found) -> Option<String> {
+    pub fn cannot_install(&self, found: &HostFacts) -> Option<String> {
         if !found.systemd {
             return Some("it does not run systemd: install it by hand (docs/how-to/by-hand.md)".to_owned());
         }

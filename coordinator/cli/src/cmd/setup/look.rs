@@ -1,19 +1,23 @@
 //! What hosts and their group look like.
 
-use crate::host::{Found, HostError, Remotes, Request, View};
+use crate::host::{HostError, HostFacts, HostRequest, Remotes, View};
 use lockkeeper_core::{
     identity::Role,
     preflight::doctor::DoctorView,
     rollout::people::CREDENTIALS_FEATURE,
     view::{StatusView, TrustView},
 };
-use lockkeeper_setup::{Database, Group, Host, Person};
+use lockkeeper_setup::{Database, GroupFacts, Host, Person};
 use serde::{Deserialize, de::DeserializeOwned};
 
 /// Looks at a host, and at the database server if that runs there.
-pub async fn host(remotes: &Remotes, host: &Host, database: Option<&Database>) -> Result<Found, HostError> {
+pub async fn host(
+    remotes: &Remotes,
+    host: &Host,
+    database: Option<&Database>,
+) -> Result<HostFacts, HostError> {
     let database = database.filter(|database| database.host == host.name).cloned();
-    remotes.ask(host, Request::Look(Box::new((host.clone(), database))), "inspect it").await
+    remotes.ask(host, HostRequest::Look(Box::new((host.clone(), database))), "inspect it").await
 }
 
 /// The part of `cluster show --json` that counts here.
@@ -24,7 +28,7 @@ struct InForce {
 }
 
 /// Asks a host's agent for its group.
-pub async fn group(remotes: &Remotes, home: &Host) -> Result<Group, HostError> {
+pub async fn group(remotes: &Remotes, home: &Host) -> Result<GroupFacts, HostError> {
     let doing = "ask its agent for the group";
     let status: StatusView = view(remotes, home, View::Status, doing).await?;
     let trust: TrustView = view(remotes, home, View::Operators, doing).await?;
@@ -42,7 +46,7 @@ pub async fn group(remotes: &Remotes, home: &Host) -> Result<Group, HostError> {
         .operators
         .iter()
         .filter(|o| renews && o.revoked.is_none() && o.renewable_until.unwrap_or(o.expires) < now);
-    Ok(Group {
+    Ok(GroupFacts {
         expired: expired.filter_map(|o| o.name.parse().ok()).collect(),
         cluster: status.cluster,
         members: status.members.iter().filter(|m| m.enrolled).map(|m| m.name.clone()).collect(),
@@ -62,6 +66,6 @@ async fn view<T: DeserializeOwned>(
     view: View,
     doing: &str,
 ) -> Result<T, HostError> {
-    let json: String = remotes.ask(home, Request::View(view), doing).await?;
+    let json: String = remotes.ask(home, HostRequest::View(view), doing).await?;
     serde_json::from_slice(json.as_bytes()).map_err(|error| HostError::new(home, doing, &error.to_string()))
 }

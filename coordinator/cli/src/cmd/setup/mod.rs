@@ -8,7 +8,7 @@ mod look;
 mod remove;
 mod told;
 
-use super::Scene;
+use super::Context;
 use crate::{
     error::CliError,
     exit::Exit,
@@ -18,7 +18,7 @@ use crate::{
 use files::Files;
 use futures::future::join_all;
 use local::Local;
-use lockkeeper_setup::{Act, Deed, Seen, next, unfit};
+use lockkeeper_setup::{Deed, HostAction, SetupFacts, next, unfit};
 use std::path::PathBuf;
 use told::Told;
 
@@ -79,14 +79,14 @@ Example:
   lockkeeper check
   lockkeeper setup hosts.toml --remove";
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let Some(files) = Files::read(scene, &args.file, args.remove)? else { return Ok(Exit::Error) };
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let Some(files) = Files::read(context, &args.file, args.remove)? else { return Ok(Exit::Error) };
     let remotes = Remotes::new(args.package.as_deref())?;
     let work = async {
         if args.remove {
-            return remove::run(scene, &args, files, &remotes).await;
+            return remove::run(context, &args, files, &remotes).await;
         }
-        let local = Local::read(scene, files, &remotes, args.ca_out.clone()).await?;
+        let local = Local::read(context, files, &remotes, args.ca_out.clone()).await?;
         let mut told = Told::new(args.json, &local.wanted);
         let exit = if args.dry_run {
             foresee(&local, &mut told).await
@@ -110,7 +110,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// The acts of all rounds, supposing that each succeeds. Leaves `seen` as it would be after them.
-fn all_rounds(local: &Local<'_>, seen: &mut Seen) -> Vec<Vec<Act>> {
+fn all_rounds(local: &Local<'_>, seen: &mut SetupFacts) -> Vec<Vec<HostAction>> {
     let round = || {
         let acts = Some(next(&local.wanted, seen)).filter(|acts| !acts.is_empty())?;
         seen.after(&local.wanted, &acts);
@@ -120,7 +120,7 @@ fn all_rounds(local: &Local<'_>, seen: &mut Seen) -> Vec<Vec<Act>> {
 }
 
 /// Finds out before any change whether a new cluster's files would take the place of others.
-fn refuse_taken_names(local: &Local<'_>, rounds: &[Vec<Act>]) -> Result<(), CliError> {
+fn refuse_taken_names(local: &Local<'_>, rounds: &[Vec<HostAction>]) -> Result<(), CliError> {
     let founds = rounds.iter().flatten().any(|act| matches!(act.deed, Deed::Found(_)));
     if founds { local.free() } else { Ok(()) }
 }
@@ -169,7 +169,7 @@ async fn set_up(local: &Local<'_>, told: &mut Told<'_>, yes: bool) -> Result<Exi
         // What was done is believed when it is seen.
         seen = look(local).await?;
         let left = next(&local.wanted, &seen);
-        if let Some(Act { on, deed }) = left.first() {
+        if let Some(HostAction { on, deed }) = left.first() {
             let text = format!("{on}: this action reported success but had no effect: {deed}");
             return Err(CliError::Setup { code: "LK7306", text });
         }
@@ -186,10 +186,10 @@ async fn set_up(local: &Local<'_>, told: &mut Told<'_>, yes: bool) -> Result<Exi
 }
 
 /// Looks at every host, and at the group if there is one; an error if something must not be got over.
-async fn look(local: &Local<'_>) -> Result<Seen, CliError> {
+async fn look(local: &Local<'_>) -> Result<SetupFacts, CliError> {
     let (hosts, database) = (&local.wanted.hosts.hosts, local.wanted.hosts.database.as_ref());
     let looks = join_all(hosts.iter().map(|host| look::host(local.remotes, host, database))).await;
-    let (mut seen, mut cannot) = (Seen::default(), Vec::new());
+    let (mut seen, mut cannot) = (SetupFacts::default(), Vec::new());
     for (host, found) in hosts.iter().zip(together(looks)?) {
         cannot.extend(local.cannot_install(&found).map(|why| format!("{}: {why}", host.name)));
         seen.hosts.insert(host.name.clone(), found.seen);
@@ -199,7 +199,7 @@ async fn look(local: &Local<'_>) -> Result<Seen, CliError> {
     Ok(seen)
 }
 
-async fn group(local: &Local<'_>, seen: &mut Seen) -> Result<(), CliError> {
+async fn group(local: &Local<'_>, seen: &mut SetupFacts) -> Result<(), CliError> {
     if let Some(home) = seen.home(&local.wanted.hosts) {
         seen.group = look::group(local.remotes, home).await?;
     }
@@ -212,7 +212,12 @@ fn refuse(all: Vec<String>) -> Result<(), CliError> {
 }
 
 /// Does the acts of one round: each host's in their order, the hosts at the same time.
-async fn do_all(local: &Local<'_>, seen: &Seen, acts: &[Act], told: &mut Told<'_>) -> Result<(), CliError> {
+async fn do_all(
+    local: &Local<'_>,
+    seen: &SetupFacts,
+    acts: &[HostAction],
+    told: &mut Told<'_>,
+) -> Result<(), CliError> {
     let tokens = deeds::tokens(local, seen, acts).await?;
     let told = std::cell::RefCell::new(told);
     let work = local.wanted.hosts.hosts.iter().map(async |host| {

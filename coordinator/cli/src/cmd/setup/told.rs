@@ -6,7 +6,7 @@ use lockkeeper_core::{
     preflight::doctor::DoctorView,
     preflight::{Finding, FindingVerdict, text as findings},
 };
-use lockkeeper_setup::{Act, Deed, Seen, Wanted, notes, without_hashes};
+use lockkeeper_setup::{Deed, HostAction, SetupFacts, Wanted, notes, without_hashes};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ impl<'w> Told<'w> {
     }
 
     /// What is right already.
-    pub fn standing(&mut self, seen: &Seen) {
+    pub fn standing(&mut self, seen: &SetupFacts) {
         for (host, so) in seen.standing(self.wanted) {
             if !so.is_empty() {
                 self.line(&format!("{host:8} already: {}", so.join(", ")));
@@ -71,15 +71,15 @@ impl<'w> Told<'w> {
     }
 
     /// Shows what these acts change on the database server and in balancers. Returns whether they change anything there.
-    pub fn needs_consent(&mut self, local: &Local<'_>, rounds: &[Vec<Act>]) -> Result<bool, CliError> {
+    pub fn needs_consent(&mut self, local: &Local<'_>, rounds: &[Vec<HostAction>]) -> Result<bool, CliError> {
         let mut text = String::new();
-        for Act { on, deed } in rounds.iter().flatten() {
+        for HostAction { on, deed } in rounds.iter().flatten() {
             let (title, lines) = match deed {
                 Deed::Rules(_, lines) => ("lines for pg_hba.conf".to_owned(), lines.clone()),
                 Deed::Login(_) => {
                     ("statements for the database server".to_owned(), without_hashes(local.login()?))
                 }
-                Deed::Hold(holder) => (format!("{deed}; it gets those that it lacks"), holder.lines()),
+                Deed::Hold(target) => (format!("{deed}; it gets those that it lacks"), target.lines()),
                 _ => continue,
             };
             text += &format!("{on:8} {title}:\n");
@@ -100,15 +100,15 @@ impl<'w> Told<'w> {
     }
 
     /// Acts that were done, or would be.
-    pub fn acts<'a>(&mut self, acts: impl IntoIterator<Item = &'a Act>, would: &str) {
-        for Act { on, deed } in acts {
+    pub fn acts<'a>(&mut self, acts: impl IntoIterator<Item = &'a HostAction>, would: &str) {
+        for HostAction { on, deed } in acts {
             self.line(&format!("{on:8} {would}{deed}"));
             self.all.done.push(Done { host: on.to_string(), what: deed.to_string() });
         }
     }
 
     /// What is left to people: what differs and is theirs to decide, and the next command.
-    pub fn left(&mut self, seen: &Seen) {
+    pub fn left(&mut self, seen: &SetupFacts) {
         self.all.notes = notes(self.wanted, seen);
         self.all.notes.iter().for_each(|note| self.line(&format!("note: {note}")));
         let next = if seen.group.cluster_file.is_some() { "check" } else { "cluster apply cluster.toml" };

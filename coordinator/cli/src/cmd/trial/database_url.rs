@@ -1,6 +1,6 @@
 //! Database URLs as applications and their tools write them. No error repeats the URL, which may hold a password.
 
-use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, DatabaseTls, Door, Engine, SecretRef};
+use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, DatabaseTls, Engine, LockoutMethod, SecretRef};
 use percent_encoding::percent_decode_str;
 use secrecy::SecretString;
 use url::Url;
@@ -61,12 +61,12 @@ pub fn parse(text: &str) -> Result<(DatabaseSpec, Option<SecretString>), String>
         name,
         admin: Some(AdminLogin { user, password: SecretRef(String::new()) }),
         tls: ca.map(|ca| DatabaseTls { ca, any_name }),
-        door: Door::Login,
+        lockout: LockoutMethod::Login,
         owner: String::new(),
         infrastructure: Vec::new(),
         access: Default::default(),
         backups: String::new(),
-        way_back: Default::default(),
+        backup_method: Default::default(),
         jobs: None,
         trial_server: None,
         accept_differences: Vec::new(),

@@ -1,6 +1,6 @@
 //! `lockkeeper trial --local`: the agents' trial, described by arguments instead of a plan.
 
-use super::{Args, Scene, database_url, parse_visible, until::UntilArgs};
+use super::{Args, Context, database_url, parse_visible, until::UntilArgs};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -8,13 +8,13 @@ use crate::{
     progress::{self, Progress},
     render,
 };
-use lockkeeper_adapters::{Settings, trial::LocalTrial};
+use lockkeeper_adapters::{HostSettings, trial::LocalTrial};
 use lockkeeper_core::{
     cluster::{DatabaseSpec, Engine},
     ids::{DatabaseName, MemberName},
     plan::{
         Targets,
-        action::{CommandSpec, CredentialDelivery, OnAgentLoss, SchemaJudge, UpgradeDatabase},
+        action::{CommandSpec, CredentialDelivery, OnAgentLoss, SchemaProbe, UpgradeDatabase},
         trial::{TrialOrder, TrialSetup, TrialWay, Tried},
     },
     time::Millis,
@@ -89,7 +89,7 @@ fn variable(name: &str) -> Option<String> {
     env::var_os(name)?.into_string().ok()
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
     let local = &args.local;
     let (mut spec, in_url) = database_url::parse(local.database.as_deref().unwrap_or_default())
         .map_err(|why| refuse(format!("--database: {why}")))?;
@@ -107,7 +107,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         .map(fs::canonicalize)
         .transpose()
         .map_err(|error| refuse(format!("--database-programs: {error}")))?;
-    let settings = Settings {
+    let settings = HostSettings {
         data_dir,
         member: MemberName::new("local").map_err(refuse)?,
         program: env::current_exe().map_err(refuse)?,
@@ -127,7 +127,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         out::data(&json)?;
     } else {
         for shown in parse_visible::<Tried>("the trial", &json)?.trials.values() {
-            let result = render::trial::result(shown, &trial.output().to_string_lossy(), scene.paint());
+            let result = render::trial::result(shown, &trial.output().to_string_lossy(), context.paint());
             out::view(&format!("trial on a copy of {}: {result}", render::visible::line(&name)))?;
         }
     }
@@ -224,7 +224,7 @@ fn order(args: &Args, spec: DatabaseSpec, command: CommandSpec) -> Result<TrialO
             database,
             command,
             credential: CredentialDelivery::None,
-            schema: SchemaJudge {
+            schema: SchemaProbe {
                 query: String::new(),
                 before: String::new(),
                 after: String::new(),

@@ -1,6 +1,6 @@
 //! The options of `trial --local` for an application that migrates when it starts.
 
-use lockkeeper_adapters::probe::{Sight, log};
+use lockkeeper_adapters::probe::{ProbeResult, log};
 use lockkeeper_core::{
     plan::action::{CommandSpec, Probe, Until},
     time::Millis,
@@ -51,7 +51,7 @@ fn address(text: &str) -> Result<String, &'static str> {
 /// The probe itself is asked now, since the copy may take an hour.
 fn pattern(text: &str) -> Result<String, String> {
     match log::look("line", None, &log::Lines { must: &[text.to_owned()], must_not: &[], harmless: &[] }) {
-        Sight::Never(failure) => Err(failure.message()),
+        ProbeResult::Never(failure) => Err(failure.message()),
         _ => Ok(text.to_owned()),
     }
 }

@@ -32,11 +32,11 @@ impl Upgrade<'_> {
         self.heading("Approval");
         let later = format!(
             "A submitted plan keeps waiting, and does not start by itself.\n  to continue: {}\n  to discard:  {}",
-            self.scene.place.command(&self.again()),
-            self.scene.place.command("plan withdraw")
+            self.context.place.command(&self.again()),
+            self.context.place.command("plan withdraw")
         );
         if !submitted {
-            interruptible(&later, pending::submit(self.scene, &self.session, file)).await?.map_err(
+            interruptible(&later, pending::submit(self.context, &self.session, file)).await?.map_err(
                 |exit| {
                     let by_file = ("plan --help".to_owned(), "how to use a plan file instead");
                     self.stop(exit, Reason::Plan, "The plan could not be submitted.", [by_file])

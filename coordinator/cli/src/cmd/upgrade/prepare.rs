@@ -132,7 +132,7 @@ impl Upgrade<'_> {
         let began = Instant::now();
         let (text, findings) = loop {
             let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;
-            let check::Checked { findings, .. } = parse_visible("the check", &checked.json)?;
+            let check::CheckOutput { findings, .. } = parse_visible("the check", &checked.json)?;
             match only_slow(&findings, &self.args.skip).filter(|_| began.elapsed() < PATIENCE) {
                 Some(slow) => out::say(&format!("waiting: {}", slow.text)),
                 None => break (checked.text, findings),
@@ -249,7 +249,7 @@ impl Upgrade<'_> {
         let (mut ended, cancelled) = trial::followed(&self.session, begun, false).await?;
         // The checks have just passed or were skipped on purpose, and `apply` repeats them.
         ended.in_the_way.clear();
-        out::view(&render::trial::text(&ended, self.scene.paint()))?;
+        out::view(&render::trial::text(&ended, self.context.paint()))?;
         if cancelled {
             out::say(&format!("Interrupted. {NOT_STARTED}"));
             return Err(Exit::Interrupted.into());

@@ -28,7 +28,7 @@ impl Upgrade<'_> {
             return Ok(None);
         }
         let found = "The trial's migration changed nothing";
-        let command = self.scene.place.command(&format!("{} --strategy rolling", self.again()));
+        let command = self.context.place.command(&format!("{} --strategy rolling", self.again()));
         match self.possible(Strategy::Rolling).await? {
             Some(rolling) if offline.policy.prefer_rolling => {
                 out::say(&format!("{found}, so members are upgraded one at a time, without a pause."));

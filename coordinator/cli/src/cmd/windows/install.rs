@@ -10,10 +10,10 @@ use crate::{
 use lockkeeper_adapters::{
     exec::{Job, direct},
     windows::{
-        installer::{BUSY, LIMIT, Order, Outcome, Products, RESTART},
+        installer::{BUSY, InstallerOutcome, LIMIT, Order, Products, RESTART},
         notes::Notes,
-        parts::Names,
-        programs::Instance,
+        parts::PartNames,
+        programs::ProductInstance,
         start_types,
     },
 };
@@ -21,7 +21,7 @@ use std::path::Path;
 
 pub(super) fn products<'a>(programs: &'a Programs, notes: Notes<'a>) -> Products<'a> {
     let name = programs.instance.as_deref().filter(|name| !name.is_empty());
-    let instance = Instance { name, others: &programs.other_instances };
+    let instance = ProductInstance { name, others: &programs.other_instances };
     Products { names: &programs.products, known: &programs.known, instance, notes }
 }
 
@@ -36,26 +36,26 @@ async fn run_tool(argv: &[String], package: Option<&str>) -> Result<(), CliError
     let ran = direct::run(&job).await?;
     out::exactly(&ran.stdout)?;
     out::exactly(&ran.stderr)?;
-    Ok(ran.judge(argv.first().map_or("", String::as_str), &[])?)
+    Ok(ran.check_exit(argv.first().map_or("", String::as_str), &[])?)
 }
 
 /// The installer's own exit codes do not fit into [`Exit`].
-fn exit_as_installer(outcome: Outcome) {
+fn exit_as_installer(outcome: InstallerOutcome) {
     let (text, code) = match outcome {
-        Outcome::Done => return,
-        Outcome::Busy => ("another installation is running; nothing was done", BUSY),
-        Outcome::Restart => ("done; the server has to be restarted", RESTART),
+        InstallerOutcome::Done => return,
+        InstallerOutcome::Busy => ("another installation is running; nothing was done", BUSY),
+        InstallerOutcome::Restart => ("done; the server has to be restarted", RESTART),
     };
     out::say(text);
     std::process::exit(code);
 }
 
-async fn stop_existing(names: &Names) -> Result<(), CliError> {
-    Ok(Names { if_there: true, ..names.clone() }.find().await?.stop().await?)
+async fn stop_existing(names: &PartNames) -> Result<(), CliError> {
+    Ok(PartNames { if_there: true, ..names.clone() }.find().await?.stop().await?)
 }
 
 pub(super) async fn install(args: Install, data: &Path, notes: Notes<'_>) -> Result<(), CliError> {
-    let names = Names::from(args.named);
+    let names = PartNames::from(args.named);
     let order = Order {
         release: &args.release,
         media: &args.media,
@@ -88,8 +88,8 @@ pub(super) async fn install(args: Install, data: &Path, notes: Notes<'_>) -> Res
         Ok(())
     };
     let installed = order.install().await;
-    if matches!(installed, Ok(Outcome::Busy)) {
-        exit_as_installer(Outcome::Busy);
+    if matches!(installed, Ok(InstallerOutcome::Busy)) {
+        exit_as_installer(InstallerOutcome::Busy);
     }
     // Also what the first package has started if the second failed.
     let held = hold().await;
@@ -106,7 +106,7 @@ pub(super) async fn install(args: Install, data: &Path, notes: Notes<'_>) -> Res
 }
 
 pub(super) async fn configure(args: Configure, notes: Notes<'_>) -> Result<Exit, CliError> {
-    let (names, packages) = (Names::from(args.named), notes.to_configure()?);
+    let (names, packages) = (PartNames::from(args.named), notes.to_configure()?);
     if packages.is_empty() {
         out::data("nothing has to be configured")?;
         return Ok(Exit::Done);

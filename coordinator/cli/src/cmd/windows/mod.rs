@@ -7,7 +7,7 @@ mod report;
 
 pub use args::Args;
 
-use super::{Scene, home};
+use super::{Context, home};
 use crate::{
     dialog::{self, Dialog},
     error::CliError,
@@ -21,7 +21,7 @@ use lockkeeper_adapters::{
     service::ServiceState,
     windows::{
         notes::Notes,
-        parts::{Names, Parts},
+        parts::{PartNames, PresentParts},
         ports, roots, start_types,
     },
 };
@@ -38,14 +38,14 @@ impl From<Failure> for CliError {
     }
 }
 
-impl From<Named> for Names {
+impl From<Named> for PartNames {
     fn from(Named { sites, applications, services, if_there }: Named) -> Self {
         Self { sites, applications, services, if_there }
     }
 }
 
-pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let data = match home::data(scene, &args.config)? {
+pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
+    let data = match home::data(context, &args.config)? {
         Ok(data) => data,
         Err(exit) => return Ok(exit),
     };
@@ -59,21 +59,21 @@ async fn execute(command: Command, data: &Path) -> Result<Exit, CliError> {
         Command::Report { output } => return report::run(output.as_deref()).await,
         Command::Status { named, is } => return status(named.into(), is).await,
         Command::Start { named, release, renamed_in, new_sites } => {
-            let names = Names::from(named);
+            let names = PartNames::from(named);
             let is_renamed = renamed_in.is_some() && release >= renamed_in;
-            start(&if is_renamed { Names { sites: new_sites, ..names } } else { names }).await?;
+            start(&if is_renamed { PartNames { sites: new_sites, ..names } } else { names }).await?;
         }
         Command::Stop { named, by_hand } => {
             let asked = if by_hand { Dialog::at(data).ask(&dialog::question()?).await } else { Ok(()) };
             // Also what a dialog has left that failed.
-            let stopped = async { Names::from(named).find().await?.stop().await }.await;
+            let stopped = async { PartNames::from(named).find().await?.stop().await }.await;
             asked.and(stopped.map_err(CliError::Host))?;
         }
         Command::StartType { named, stops, value } => {
-            start_type(&Names::from(named).find().await?, stops, value.as_deref()).await?;
+            start_type(&PartNames::from(named).find().await?, stops, value.as_deref()).await?;
         }
         Command::AutoStart { named, value } => {
-            let parts = Names::from(named).find().await?;
+            let parts = PartNames::from(named).find().await?;
             match value {
                 Some(value) => start_types::write(&parts, &value).await?,
                 None => out::data(start_types::as_iis(&start_types::read(&parts).await?))?,
@@ -85,7 +85,7 @@ async fn execute(command: Command, data: &Path) -> Result<Exit, CliError> {
         }
         Command::PortFree { but, port } => ports::free(port, &but).await?,
         Command::Root { sites, within } => {
-            let names = Names { sites, ..Names::default() };
+            let names = PartNames { sites, ..PartNames::default() };
             for site in names.find().await?.sites {
                 out::data(&roots::own(&site, &within).await?)?;
             }
@@ -125,7 +125,7 @@ async fn execute(command: Command, data: &Path) -> Result<Exit, CliError> {
 }
 
 /// Whether all of them are stopped, and what was seen.
-async fn is_stopped(parts: &Parts) -> Result<(bool, String), Failure> {
+async fn is_stopped(parts: &PresentParts) -> Result<(bool, String), Failure> {
     match parts.state().await {
         ServiceState::Stopped { evidence } => Ok((true, evidence)),
         ServiceState::Running { evidence, .. } | ServiceState::Partly { evidence } => Ok((false, evidence)),
@@ -134,7 +134,7 @@ async fn is_stopped(parts: &Parts) -> Result<(bool, String), Failure> {
 }
 
 /// Whether all run that `start` would start, and what was seen.
-async fn is_started(parts: &Parts) -> Result<(bool, String), Failure> {
+async fn is_started(parts: &PresentParts) -> Result<(bool, String), Failure> {
     let enabled = parts.enabled().await?;
     if enabled.told().is_empty() && !parts.told().is_empty() {
         return Ok((true, format!("disabled: {}", parts.told())));
@@ -146,9 +146,9 @@ async fn is_started(parts: &Parts) -> Result<(bool, String), Failure> {
     }
 }
 
-async fn status(names: Names, wanted: Option<Wanted>) -> Result<Exit, CliError> {
+async fn status(names: PartNames, wanted: Option<Wanted>) -> Result<Exit, CliError> {
     let if_there = names.if_there || matches!(wanted, Some(Wanted::Absent));
-    let parts = Names { if_there, ..names }.find().await?;
+    let parts = PartNames { if_there, ..names }.find().await?;
     let (is_so, seen) = match wanted {
         Some(Wanted::Present) => (!parts.told().is_empty(), parts.told()),
         Some(Wanted::Absent) => (parts.told().is_empty(), parts.told()),
@@ -160,7 +160,7 @@ async fn status(names: Names, wanted: Option<Wanted>) -> Result<Exit, CliError> 
     Ok(if is_so { Exit::Done } else { Exit::Blocked })
 }
 
-async fn start(names: &Names) -> Result<(), Failure> {
+async fn start(names: &PartNames) -> Result<(), Failure> {
     let parts = names.find().await?;
     // It would count as started, and users would meet nothing.
     if parts.told().is_empty() || parts.sites.is_empty() && !names.sites.is_empty() {
@@ -171,7 +171,7 @@ async fn start(names: &Names) -> Result<(), Failure> {
     parts.start().await
 }
 
-async fn start_type(parts: &Parts, stops: bool, value: Option<&str>) -> Result<(), CliError> {
+async fn start_type(parts: &PresentParts, stops: bool, value: Option<&str>) -> Result<(), CliError> {
     let Some(value) = value else {
         let now = start_types::read(parts).await?;
         let runs = stops && now == DISABLED && !is_stopped(parts).await?.0;

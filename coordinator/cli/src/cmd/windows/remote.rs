@@ -46,7 +46,7 @@ pub(super) async fn run(host: &str, words: &[String]) -> Result<Exit, CliError> 
         Exit::Blocked
     } else {
         let verb = words.first().map_or("", String::as_str);
-        ran.judge(&format!("winrs.exe -r:{host} lockkeeper windows {verb}"), &[])?;
+        ran.check_exit(&format!("winrs.exe -r:{host} lockkeeper windows {verb}"), &[])?;
         Exit::Done
     };
     out::exactly(&ran.stdout)?;

@@ -9,11 +9,11 @@ use crate::{
 };
 use lockkeeper_adapters::{
     isolation::{self, Isolation},
-    windows::{iis, parts::Names, programs, start_types},
+    windows::{iis, parts::PartNames, programs, start_types},
 };
 use lockkeeper_agent::{
     host::Failure,
-    platform::{Source, signals},
+    platform::{MachineFact, signals},
 };
 use lockkeeper_platform::{fs as system, process};
 use std::{fs, io, path::Path};
@@ -39,7 +39,8 @@ fn rights() -> Answer {
 
 /// Only whether each is there: a report is sent to others.
 fn identity() -> Answer {
-    let read = signals(Path::new("/"), &[Source::Smbios, Source::MachineId, Source::Macs].into());
+    let read =
+        signals(Path::new("/"), &[MachineFact::Smbios, MachineFact::MachineId, MachineFact::Macs].into());
     let all = [
         ("SMBIOS UUID", read.smbios.is_some()),
         ("machine id", read.machine_id.is_some()),
@@ -50,7 +51,7 @@ fn identity() -> Answer {
 }
 
 async fn services() -> Result<Vec<String>, Failure> {
-    let parts = Names { services: vec![SOME_SERVICE.to_owned()], ..Names::default() }.find().await?;
+    let parts = PartNames { services: vec![SOME_SERVICE.to_owned()], ..PartNames::default() }.find().await?;
     Ok(vec![format!("{}: {}", super::is_stopped(&parts).await?.1, start_types::read(&parts).await?)])
 }
 

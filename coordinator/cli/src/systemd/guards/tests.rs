@@ -63,8 +63,8 @@ impl Host {
     }
 }
 
-fn by(program: &str) -> Guard {
-    Guard { program: program.to_owned(), settings: "/etc/lockkeeper/agent.toml".to_owned() }
+fn by(program: &str) -> GuardCommand {
+    GuardCommand { program: program.to_owned(), settings: "/etc/lockkeeper/agent.toml".to_owned() }
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn an_update_replaces_our_old_guards_and_leaves_a_persons() {
 #[test]
 fn nothing_is_written_where_it_would_not_count() {
     let gone = host("Id=app.service\nLoadState=not-found\n");
-    let code = |host: &Host, guard: &Guard| {
+    let code = |host: &Host, guard: &GuardCommand| {
         let refused = enable(&host.systemd, "app.service", guard).unwrap_err();
         assert!(!host.file().exists());
         refused.code().into_owned()

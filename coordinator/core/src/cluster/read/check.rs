@@ -5,7 +5,7 @@ use super::{
     values::{Reference, unknown},
 };
 use crate::{
-    cluster::{Door, VOTERS_MAX, Voters},
+    cluster::{LockoutMethod, VOTERS_MAX, Voters},
     document::{Document, canonical_host, is_loopback, split_address},
     fault::{Fault, FaultCode},
     ids::{DatabaseName, MemberName},
@@ -26,7 +26,7 @@ pub(super) fn whole(document: &Document<'_>, draft: &Draft, profile: Option<&Pro
     if let Some(profile) = profile {
         upgrader(document, draft, profile);
         credentials(document, draft, profile);
-        holders(document, draft, profile);
+        check_migration_accounts(document, draft, profile);
         named_databases(document, draft);
     }
 }
@@ -302,7 +302,7 @@ fn databases(document: &Document<'_>, draft: &Draft) {
             Fault::new(FaultCode::SharedLogin, format!("the login {:?} is shared with {who}", admin.user))
                 .help("this login bypasses the lockout; give Lockkeeper its own login")
         };
-        if database.spec.door == Door::Login {
+        if database.spec.lockout == LockoutMethod::Login {
             if [&database.spec.owner, &database.spec.access.application].contains(&&admin.user) {
                 document.at(database.admin_at.clone(), shared("the application"));
             }
@@ -340,15 +340,15 @@ fn upgrader(document: &Document<'_>, draft: &Draft, profile: &Profile) {
 }
 
 /// Where accounts are declared, whoever may be elected needs one, and it is nobody else's way in.
-fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
+fn check_migration_accounts(document: &Document<'_>, draft: &Draft, profile: &Profile) {
     let members: Vec<&str> = draft.members.all.keys().map(MemberName::as_str).collect();
     for database in draft.databases.values().filter(|_| draft.agents_known) {
         let (spec, say) = (&database.spec, |fault| document.at(database.name_at.clone(), fault));
-        let holders = &spec.access.holders;
+        let accounts = &spec.access.migration_accounts;
         let others =
             || spec.infrastructure.iter().map(|i| &i.login).chain(spec.admin.iter().map(|a| &a.user));
         let service = &spec.access.service_login;
-        if others().chain(holders.values()).any(|other| other.to_lowercase() == service.to_lowercase()) {
+        if others().chain(accounts.values()).any(|other| other.to_lowercase() == service.to_lowercase()) {
             say(Fault::new(
                 FaultCode::SharedLogin,
                 format!("the service login {service} cannot be locked out"),
@@ -357,7 +357,7 @@ fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
                 "use a login that is not the administrator, a migration account or declared infrastructure",
             ));
         }
-        for (member, account) in holders {
+        for (member, account) in accounts {
             if !members.contains(&member.as_str()) {
                 say(unknown("member", member.as_str(), &members));
             }
@@ -369,12 +369,12 @@ fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
                 .help("use an account that is neither the administrator nor declared infrastructure"));
             }
         }
-        for (name, member) in draft.members.all.iter().filter(|_| !holders.is_empty()) {
+        for (name, member) in draft.members.all.iter().filter(|_| !accounts.is_empty()) {
             let may = match &profile.upgrader {
                 Eligible::Any | Eligible::ByRole(_) => true,
                 Eligible::Pinned(role) => member.spec.labels.get("role") == Some(role),
             };
-            if may && !holders.contains_key(name) {
+            if may && !accounts.contains_key(name) {
                 say(Fault::new(
                     FaultCode::CredentialMissing,
                     format!("{name} may run the migration but has no account"),
@@ -403,9 +403,12 @@ fn credentials(document: &Document<'_>, draft: &Draft, profile: &Profile) {
         crate::profile::model::Condition::Set(key) | crate::profile::model::Condition::Is(key, _) => set(key),
     });
     for (name, database) in &draft.databases {
-        if database.spec.door == Door::Login && !delivered && database.spec.access.holders.is_empty() {
+        if database.spec.lockout == LockoutMethod::Login
+            && !delivered
+            && database.spec.access.migration_accounts.is_empty()
+        {
             document.at(
-                database.door_at.clone(),
+                database.lockout_at.clone(),
                 Fault::new(
                     FaultCode::CredentialMissing,
                     format!("the temporary login for database {name} is not passed to the migration command"),

@@ -3,15 +3,15 @@
 use super::values::{self, Reference};
 use crate::{
     cluster::{
-        Access, AdminLogin, ClientAddress, DatabaseSpec, DatabaseTls, Door, Engine, Infrastructure,
-        TrialServer, WayBack,
+        Access, AdminLogin, BackupMethod, ClientAddress, DatabaseSpec, DatabaseTls, Engine, Infrastructure,
+        LockoutMethod, TrialServer,
     },
     decode::trimmed,
     document::{Item, Section, bad_name, canonical_host, split_address},
     fault::{Fault, FaultCode},
     ids::{DatabaseName, MemberName},
     inventory::{ACCEPTED_MAX, names_a_difference},
-    spec::{BackupMethod, Capabilities, Instances, NamedInstance},
+    spec::{BackupMethodKind, Capabilities, Instances, NamedInstance},
 };
 use std::{collections::BTreeMap, ops::Range};
 
@@ -27,7 +27,7 @@ pub(super) struct ReadDatabase {
     pub(super) spec: DatabaseSpec,
     pub(super) name_at: Range<usize>,
     /// Where the door is written, or the engine if it is not.
-    pub(super) door_at: Range<usize>,
+    pub(super) lockout_at: Range<usize>,
     /// Where the administrator is written.
     pub(super) admin_at: Range<usize>,
     pub(super) executors: Vec<Reference>,
@@ -81,17 +81,17 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let tls = tls_item.and_then(|item| tls(&item, engine));
     let unproven = unproven(&table, engine);
     // Others are left to find it unknown.
-    let way_back = way_back(&table, engine).unwrap_or_default();
+    let backup_method = backup_method(&table, engine).unwrap_or_default();
     let jobs =
         key_if(&table, engine, |can| can.parallel_dump, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
     let trial_server = key_if(&table, engine, |can| can.trial_server, "trial_server")
-        .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default(), &way_back));
+        .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default(), &backup_method));
     let accept_differences = key_if(&table, engine, |can| can.unclassified_differences, "accept_differences")
         .and_then(|item| accepted(&item))
         .unwrap_or_default();
-    let door_item = table.get_renamed("lockout", "door");
-    let door = door_item.as_ref().map_or(engine.map(|engine| engine.capabilities().lockout), |item| {
-        item.renamed_word(&[("login", Door::Login), ("rename-file", Door::PathPerEpoch)])
+    let lockout_item = table.get_renamed("lockout", "door");
+    let lockout = lockout_item.as_ref().map_or(engine.map(|engine| engine.capabilities().lockout), |item| {
+        item.renamed_word(&[("login", LockoutMethod::Login), ("rename-file", LockoutMethod::PathPerEpoch)])
     });
     let owner = table.get("owner").and_then(|item| item.filled()).unwrap_or_default().to_owned();
     let infrastructure = infrastructure(&table);
@@ -99,13 +99,13 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let backups = table.get("backups").and_then(|item| values::path(&item));
     let executors = table.get("executors").map(|item| values::references(&item)).unwrap_or_default();
     let admin_at = admin_item.map_or(name_at.clone(), |item| item.span());
-    let door_at = door_item.or(engine_item).map_or(name_at.clone(), |item| item.span());
-    if let (Some(engine), Some(door)) = (engine, door)
-        && engine.capabilities().lockout != door
+    let lockout_at = lockout_item.or(engine_item).map_or(name_at.clone(), |item| item.span());
+    if let (Some(engine), Some(lockout)) = (engine, lockout)
+        && engine.capabilities().lockout != lockout
     {
         table.document().at(
-            door_at.clone(),
-            Fault::new(FaultCode::DoorNotForEngine, "this engine does not support this lockout method")
+            lockout_at.clone(),
+            Fault::new(FaultCode::LockoutNotForEngine, "this engine does not support this lockout method")
                 .allowed("postgres, mariadb, mysql, sqlserver: login; sqlite: rename-file"),
         );
     }
@@ -116,38 +116,38 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         name: name.unwrap_or_default().to_owned(),
         admin,
         tls,
-        door: door.unwrap_or(Door::Login),
+        lockout: lockout.unwrap_or(LockoutMethod::Login),
         owner,
         infrastructure,
         access,
         backups: backups.unwrap_or_else(|| "/var/lib/lockkeeper/backups".to_owned()),
         executors: executors.iter().map(|r| r.name.clone()).collect(),
-        way_back,
+        backup_method,
         jobs,
         trial_server,
         accept_differences,
         unproven: unproven.unwrap_or_default().to_owned(),
     };
-    Some(ReadDatabase { spec, name_at, door_at, admin_at, executors })
+    Some(ReadDatabase { spec, name_at, lockout_at, admin_at, executors })
 }
 
-fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
+fn backup_method(table: &Section<'_>, engine: Option<Engine>) -> Option<BackupMethod> {
     let methods = engine.unwrap_or(Engine::Postgres).capabilities().backup_methods;
-    let has_program = methods.iter().any(|(_, method)| *method == BackupMethod::Program);
+    let has_program = methods.iter().any(|(_, method)| *method == BackupMethodKind::Program);
     let command = has_program.then(|| table.get("backup_command")).flatten();
     let chosen = (!methods.is_empty()).then(|| table.get_renamed("backup_method", "way_back")).flatten();
     // Which methods exist depends on the engine, whose error is already reported.
     engine?;
-    let has_auto = methods.iter().any(|(_, method)| *method == BackupMethod::Auto);
-    let default = if has_auto { BackupMethod::Auto } else { BackupMethod::Dump };
+    let has_auto = methods.iter().any(|(_, method)| *method == BackupMethodKind::Auto);
+    let default = if has_auto { BackupMethodKind::Auto } else { BackupMethodKind::Dump };
     match (chosen.map_or(Some(default), |item| item.word(methods))?, command) {
-        (BackupMethod::Auto, None) => Some(WayBack::Auto),
-        (BackupMethod::Dump, None) => Some(WayBack::Dump),
-        (BackupMethod::Copy, None) => Some(WayBack::Copy),
-        (BackupMethod::Snapshot, None) => Some(WayBack::Snapshot),
-        (BackupMethod::Program, _) => {
+        (BackupMethodKind::Auto, None) => Some(BackupMethod::Auto),
+        (BackupMethodKind::Dump, None) => Some(BackupMethod::Dump),
+        (BackupMethodKind::Copy, None) => Some(BackupMethod::Copy),
+        (BackupMethodKind::Snapshot, None) => Some(BackupMethod::Snapshot),
+        (BackupMethodKind::Program, _) => {
             let help = "write backup_command = [\"/usr/local/lib/lockkeeper/pgbackrest\", \"STANZA\"]";
-            values::program(&table.need("backup_command", help)?).map(WayBack::Program)
+            values::program(&table.need("backup_command", help)?).map(BackupMethod::Program)
         }
         (_, Some(command)) => {
             let text = "\"backup_command\" is only for backup_method = \"program\"";
@@ -181,7 +181,7 @@ fn accepted(item: &Item<'_>) -> Option<Vec<String>> {
 }
 
 /// A server that is none of the `live` ones.
-fn trial_server(item: &Item<'_>, live: &[String], way_back: &WayBack) -> Option<TrialServer> {
+fn trial_server(item: &Item<'_>, live: &[String], backup_method: &BackupMethod) -> Option<TrialServer> {
     let table = item.table()?;
     let instance = table.need("instance", "write instance = \"HOST:5432\"").and_then(|item| {
         let address = item.address()?;
@@ -201,7 +201,7 @@ fn trial_server(item: &Item<'_>, live: &[String], way_back: &WayBack) -> Option<
     let admin = table.need("admin", help).and_then(|item| admin(&item));
     let tls = table.get("tls").and_then(|item| tls(&item, Some(Engine::Postgres)));
     let standby = table.get("standby").and_then(|item| {
-        if matches!(way_back, WayBack::Program(_)) {
+        if matches!(backup_method, BackupMethod::Program(_)) {
             let text = "with backup_method = \"program\" a trial reads from the backup, not from a standby";
             item.fault(Fault::new(FaultCode::UnknownKey, text).help("delete standby"));
         }
@@ -386,17 +386,17 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
         pooler_reset: get(|can| can.poolers, "pooler_reset")
             .and_then(|item| item.texts())
             .unwrap_or_default(),
-        holders: engine
+        migration_accounts: engine
             .is_none_or(|engine| engine.capabilities().windows_accounts)
             .then(|| table.get_renamed("migration_accounts", "holders"))
             .flatten()
-            .and_then(|item| holders(&item))
+            .and_then(|item| migration_accounts(&item))
             .unwrap_or_default(),
     }
 }
 
 /// An account of Windows for each member, and no account twice.
-fn holders(item: &Item<'_>) -> Option<BTreeMap<MemberName, String>> {
+fn migration_accounts(item: &Item<'_>) -> Option<BTreeMap<MemberName, String>> {
     let table = item.table()?;
     let mut all: BTreeMap<MemberName, String> = BTreeMap::new();
     for (member, span, item) in table.entries() {

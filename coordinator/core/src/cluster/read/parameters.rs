@@ -5,7 +5,7 @@ use crate::{
     cluster::Parameter,
     document::{Item, Section, closest},
     fault::{Fault, FaultCode},
-    profile::{Profile, model::ParameterKind, place::Place, read_parameter, refused, template},
+    profile::{Profile, model::ParameterKind, place::TemplatePosition, read_parameter, refused, template},
     version::Version,
 };
 use std::{
@@ -169,7 +169,7 @@ fn allowed_in(item: &Item<'_>, key: &str, value: &Parameter, profile: &Profile) 
         Parameter::List(texts) => texts.iter().map(String::as_str).collect(),
         Parameter::Number(_) | Parameter::Flag(_) => Vec::new(),
     };
-    let place = profile.uses.get(key).copied().unwrap_or(Place::PLAIN);
+    let place = profile.uses.get(key).copied().unwrap_or(TemplatePosition::PLAIN);
     // The last word of the key says what it is: `upgrade.env.PGPASSWORD`.
     let name = item.path().rsplit('.').next().unwrap_or(key);
     let mut good = true;

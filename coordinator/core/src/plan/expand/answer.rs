@@ -6,7 +6,7 @@ use crate::{
     ids::StepId,
     plan::{
         action::{Action, ActionKind, MaintenanceServer},
-        step::{Direction, OwedKey, Step, Target, Who},
+        step::{ChangeKey, Direction, Step, Target, Who},
     },
     profile::model::{On, Stage, StepTemplate, Wait},
 };
@@ -73,10 +73,13 @@ impl Expansion<'_> {
         let template = StepTemplate { undo: undo.to_owned(), ..StepTemplate::new(kind, On::Database) };
         let stage = Stage::new("maintenance answer", Wait::All, Vec::new());
         let target = Target::Maintenance(server.balancer.clone());
-        let key = Some(OwedKey(target.to_string()));
-        let (owes, settles) = if turns_on { (key, None) } else { (None, key) };
-        let made =
-            Made { owes, settles, ..Made::new(action, target, Who::Executor, kind.properties().limits) };
+        let key = Some(ChangeKey(target.to_string()));
+        let (makes_change, settles) = if turns_on { (key, None) } else { (None, key) };
+        let made = Made {
+            makes_change,
+            settles,
+            ..Made::new(action, target, Who::Executor, kind.properties().limits)
+        };
         self.push(&Frame { stage: &stage, template: &template, way }, made, None, None);
     }
 

@@ -7,7 +7,7 @@ use crate::{
         action::{Action, ActionKind, BalancerServer},
         adopt::For,
         limits,
-        step::{OwedKey, Phase, Step, Target, Who},
+        step::{ChangeKey, Phase, Step, Target, Who},
     },
     spec::BalancerKind,
     time::Millis,
@@ -29,7 +29,7 @@ impl Expansion<'_> {
             let target = Target::Balancer(name.clone(), member.clone());
             // Who was out before us is not put back for our sake, but let in because it is proven.
             let ours = self.whom != For::New && !self.out.get(name).is_some_and(|o| o.contains_key(member));
-            let key = ours.then(|| OwedKey(format!("{name}/{member}")));
+            let key = ours.then(|| ChangeKey(format!("{name}/{member}")));
             let (mut deadline, mut estimate) = self.limits(frame.template, kind);
             let made = if kind == ActionKind::Drain {
                 deadline.soft = Millis(deadline.soft.0.saturating_add(spec.drain_wait.0));
@@ -44,7 +44,7 @@ impl Expansion<'_> {
                     estimate = estimate.max(spec.drain_wait);
                 }
                 Made {
-                    owes: key,
+                    makes_change: key,
                     ..Made::new(Action::Drain(server), target, Who::Executor, (deadline, estimate))
                 }
             } else {

@@ -25,7 +25,7 @@ impl Expansion<'_> {
         if frame.stage.serial && self.join_earlier_migration(&upgrade) {
             return;
         }
-        let (target, who) = (Target::Database(database.clone()), Who::Holder(database.clone()));
+        let (target, who) = (Target::Database(database.clone()), Who::MigratingNode(database.clone()));
         self.grant_group(frame, database, Made::new(Action::UpgradeDatabase(upgrade), target, who, limits));
     }
 
@@ -48,11 +48,11 @@ impl Expansion<'_> {
     /// One attempt: a temporary login is made and admitted, the tool runs, and the login is taken away.
     fn grant_group(&mut self, frame: &Frame<'_>, database: &DatabaseName, upgrade: Made) {
         let build = self.build(frame.way);
-        let holder = Who::Holder(database.clone());
+        let migrating_node = Who::MigratingNode(database.clone());
         let around = [
-            (ActionKind::MintCredential, holder),
-            (ActionKind::AdmitHolder, Who::ExecutorNotHolder),
-            (ActionKind::CloseGrant, Who::ExecutorNotHolder),
+            (ActionKind::CreateLogin, migrating_node),
+            (ActionKind::AdmitMigration, Who::ExecutorNotMigrating),
+            (ActionKind::CloseGrant, Who::ExecutorNotMigrating),
         ];
         let mut made: Vec<Made> = Vec::new();
         for (kind, who) in around {

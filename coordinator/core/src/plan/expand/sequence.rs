@@ -4,7 +4,7 @@ use crate::{
     fault::{Fault, FaultCode},
     ids::DatabaseName,
     plan::observed::PlanInput,
-    profile::resolve::Scope,
+    profile::resolve::TemplateScope,
 };
 
 /// The cluster's databases in their order. A name that the profile wants and nobody has is a fault: a database that is called
@@ -15,7 +15,7 @@ pub(super) fn databases<'a>(input: &PlanInput<'a>, faults: &mut Vec<Fault>) -> V
     if rest.len() < 2 && !crate::profile::is_successor(&input.profile.name) {
         return rest;
     }
-    let first = match Scope::new(input.profile, input.cluster).list(&input.profile.databases) {
+    let first = match TemplateScope::new(input.profile, input.cluster).list(&input.profile.databases) {
         Ok(first) => first,
         Err(error) => {
             let text = format!("the order of the databases cannot be read: {error}");

@@ -37,11 +37,11 @@ impl Expansion<'_> {
         }
         self.order.end();
         self.steps.iter_mut().skip(before).for_each(|step| step.ends_stay = true);
-        self.shut_first_start_out(Direction::Forward);
+        self.lock_out_first_start(Direction::Forward);
     }
 
     /// What `close-grant` has left undone, behind all steps so far.
-    pub(super) fn shut_first_start_out(&mut self, way: Direction) {
+    pub(super) fn lock_out_first_start(&mut self, way: Direction) {
         let Some(database) = self.staying() else { return };
         let kind = ActionKind::CloseGrant;
         let phase = (way == Direction::Forward).then_some(Phase::After);
@@ -50,8 +50,12 @@ impl Expansion<'_> {
         let Some(action) = self.taken(&frame, self.build(way).database_action(kind, &database)) else {
             return;
         };
-        let made =
-            Made::new(action, Target::Database(database), Who::ExecutorNotHolder, kind.properties().limits);
+        let made = Made::new(
+            action,
+            Target::Database(database),
+            Who::ExecutorNotMigrating,
+            kind.properties().limits,
+        );
         self.order.begin(Wait::All);
         self.push(&frame, made, None, None);
         self.order.end();

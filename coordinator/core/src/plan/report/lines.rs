@@ -2,7 +2,7 @@
 //! "others", because who is first is only known when the upgrader is elected.
 
 use super::{
-    Line, Ruler,
+    ReportLine, Ruler,
     forecast::{member_of, others_together, split, users_wait},
     words::{names, place, what},
 };
@@ -14,7 +14,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The way forward.
-pub(super) fn forward(plan: &Plan) -> Vec<Line> {
+pub(super) fn forward(plan: &Plan) -> Vec<ReportLine> {
     if plan.strategy.cycles_members() {
         return side_by_side(plan, &plan.steps);
     }
@@ -30,12 +30,12 @@ pub(super) fn forward(plan: &Plan) -> Vec<Line> {
 }
 
 /// Only the upgrader passes them, so they are told once.
-fn end_of_stay(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+fn end_of_stay(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     let Some(example) = steps.first().and_then(member_of) else { return Vec::new() };
     let (of_members, shared): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|s| member_of(s).is_some());
     let of_example: Vec<&Step> =
         of_members.iter().filter(|s| member_of(s) == Some(example)).copied().collect();
-    let restart = Line {
+    let restart = ReportLine {
         steps: of_members.iter().map(|s| s.id).collect(),
         place: "first".to_owned(),
         about: Millis(of_example.iter().map(|s| s.estimate.0).sum()),
@@ -45,7 +45,7 @@ fn end_of_stay(plan: &Plan, steps: &[Step]) -> Vec<Line> {
 }
 
 /// What all pass side by side, then the serial run.
-fn first_and_others(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+fn first_and_others(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     // A serial stage that a database's step follows, such as an installation, is not the one that ends the outage.
     let start = steps.iter().position(|s| s.action.kind() == ActionKind::StartService).unwrap_or_default();
     let shared = steps.iter().take(start).rposition(|s| matches!(s.target, Target::Database(_)));
@@ -60,11 +60,11 @@ fn first_and_others(plan: &Plan, steps: &[Step]) -> Vec<Line> {
 }
 
 /// All is told as it is: an adoption elects nobody, and whoever upgrades first admits nobody first.
-fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     let mut lines = side_by_side(plan, steps);
     mark(plan, &mut lines);
     let admits =
-        |line: &Line| plan.steps.iter().any(|s| line.steps.first() == Some(&s.id) && is_admission(s));
+        |line: &ReportLine| plan.steps.iter().any(|s| line.steps.first() == Some(&s.id) && is_admission(s));
     // Past the first admission users are served; what comes next stands behind the line.
     if let Some(at) = lines.iter().position(admits)
         && let Some(next) = lines.get_mut(at + 1)
@@ -76,13 +76,13 @@ fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<Line> {
 }
 
 /// A way back.
-pub(super) fn back(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+pub(super) fn back(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     side_by_side(plan, steps)
 }
 
 /// One line for each kind of step of a stage, and for each thing that is proven, run or done by hand; the steps of a grant and
 /// those of a serial run are one line.
-fn side_by_side<'a>(plan: &'a Plan, steps: impl IntoIterator<Item = &'a Step>) -> Vec<Line> {
+fn side_by_side<'a>(plan: &'a Plan, steps: impl IntoIterator<Item = &'a Step>) -> Vec<ReportLine> {
     let mut groups: Vec<Vec<&Step>> = Vec::new();
     for step in steps {
         let together = |other: &Step| {
@@ -107,7 +107,7 @@ fn reads_alike(step: &Step, other: &Step) -> bool {
     (&step.about, step.by_hand()) == (&other.about, other.by_hand())
 }
 
-fn line(plan: &Plan, group: &[&Step]) -> Line {
+fn line(plan: &Plan, group: &[&Step]) -> ReportLine {
     // Of a grant the upgrade is what people read; of others, everything once.
     let shown: Vec<&&Step> = match group.iter().find(|s| s.irreversible) {
         Some(_) => group.iter().filter(|s| s.irreversible).collect(),
@@ -123,7 +123,7 @@ fn line(plan: &Plan, group: &[&Step]) -> Line {
     let serial = group.iter().any(|s| s.serial.is_some());
     // What a person has to do is not looked for in the middle of a sentence.
     let own_lines = shown.iter().any(|s| !s.by_hand().is_empty() || !s.about.is_empty());
-    Line {
+    ReportLine {
         before: None,
         steps: group.iter().map(|s| s.id).collect(),
         place: place(plan, group),
@@ -149,10 +149,10 @@ fn lane_time(group: &[&Step]) -> Millis {
     Millis(times.into_values().max().unwrap_or(0))
 }
 
-fn mark(plan: &Plan, lines: &mut [Line]) {
+fn mark(plan: &Plan, lines: &mut [ReportLine]) {
     // Numbers are dense from 1, so a step's place is its number.
     let step = |id: &StepId| usize::try_from(id.0).ok().and_then(|n| plan.steps.get(n.checked_sub(1)?));
-    let any = |line: &Line, test: fn(&Step) -> bool| line.steps.iter().filter_map(step).any(test);
+    let any = |line: &ReportLine, test: fn(&Step) -> bool| line.steps.iter().filter_map(step).any(test);
     let ahead = plan.last_ahead();
     if let Some(line) = lines
         .iter_mut()
@@ -166,7 +166,7 @@ fn mark(plan: &Plan, lines: &mut [Line]) {
 }
 
 /// The serial run and what follows it: once for the first member, once for the others.
-fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+fn serial(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     let members: BTreeSet<&MemberName> = steps.iter().filter_map(member_of).collect();
     let members: Vec<MemberName> = members.into_iter().cloned().collect();
     let upgraders: Option<BTreeSet<&MemberName>> =
@@ -179,7 +179,7 @@ fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
     let of_example: Vec<&Step> = steps.iter().filter(|s| member_of(s) == Some(example)).collect();
     let all: Vec<&Step> = steps.iter().filter(|s| !is_shared(s)).collect();
     let word = if members.len() == 1 { example.to_string() } else { "first".to_owned() };
-    let mut lines: Vec<Line> = Vec::new();
+    let mut lines: Vec<ReportLine> = Vec::new();
     for (part, kinds) in [(true, false), (false, true)] {
         let chosen: Vec<&Step> = of_example.iter().filter(|s| is_admission(s) == kinds).copied().collect();
         if chosen.is_empty() {
@@ -187,7 +187,7 @@ fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
         }
         let ids = all.iter().filter(|s| is_admission(s) == kinds).map(|s| s.id).collect();
         let made = line(plan, &chosen);
-        lines.push(Line {
+        lines.push(ReportLine {
             steps: ids,
             place: word.clone(),
             serial: part && members.len() > 1,
@@ -197,7 +197,7 @@ fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
     }
     let one_by_one = !others_together(plan);
     let how = if one_by_one { "one at a time" } else { "all at once" };
-    let first_end = Line {
+    let first_end = ReportLine {
         before: Some(Ruler::OutageEnds),
         steps: all.iter().map(|s| s.id).collect(),
         place: "others".to_owned(),

@@ -1,6 +1,6 @@
 //! Lines of a plan in columns. What is too long for its column goes on below it.
 
-use super::{Line, PlanReport, words::numbers};
+use super::{PlanReport, ReportLine, words::numbers};
 use crate::ids::StepId;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
@@ -35,7 +35,7 @@ impl Columns {
         self.row(["steps", "where", "what", "undo", "estimate"])
     }
 
-    pub(super) fn line(self, line: &Line) -> Vec<String> {
+    pub(super) fn line(self, line: &ReportLine) -> Vec<String> {
         let about = format!("{}{}", line.about, if line.each { " each" } else { "" });
         let serial = line.serial && !line.what.contains("one at a time");
         let what = format!("{}{}", line.what, if serial { " (serial)" } else { "" });
@@ -69,7 +69,7 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
     textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
-fn in_order(line: &Line) -> String {
+fn in_order(line: &ReportLine) -> String {
     let mut steps: Vec<StepId> = line.steps.clone();
     steps.sort();
     numbers(&steps)

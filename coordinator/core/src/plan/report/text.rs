@@ -5,7 +5,7 @@ use super::{
     table::{Columns, WIDTH, wrap},
 };
 use crate::{
-    plan::{OwedKey, Strategy},
+    plan::{ChangeKey, Strategy},
     time::LogTime,
 };
 use std::collections::BTreeSet;
@@ -119,7 +119,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     field("clients", &Vec::from_iter(report.client_wait.map(|wait| wait.to_string())));
     field("order", &report.serial);
     field("serving", &report.floor);
-    field("lockout", &report.door);
+    field("lockout", &report.lockout);
     field("faults", &report.loss);
     field("window", &report.window);
     field("times", &report.times);
@@ -127,7 +127,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     field("backup", &report.backups);
     field("exclude", &report.exclude);
     field("halts", std::slice::from_ref(&report.stop));
-    field("reverts", &[owed(report)]);
+    field("reverts", &[temporary_changes(report)]);
     field("keeps", &report.retention);
     field("needs", std::slice::from_ref(&report.needs));
     let warnings: Vec<String> =
@@ -162,16 +162,16 @@ fn rule(ruler: Ruler, report: &PlanReport, glyphs: Glyphs) -> String {
 }
 
 /// `front/n1 n2 n3, n1 n2/service`: keys of one thing are told together.
-fn owed(report: &PlanReport) -> String {
+fn temporary_changes(report: &PlanReport) -> String {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
-    let parts = |key: &'_ OwedKey| -> (String, String) {
+    let parts = |key: &'_ ChangeKey| -> (String, String) {
         let (left, right) = key.0.split_once('/').unwrap_or((key.0.as_str(), ""));
         (left.to_owned(), right.to_owned())
     };
     // Every member is stopped.
-    let stopped = report.owed.iter().map(parts).filter(|(_, right)| right == "service");
+    let stopped = report.temporary_changes.iter().map(parts).filter(|(_, right)| right == "service");
     let members: BTreeSet<String> = stopped.map(|(member, _)| member).collect();
-    for (left, right) in report.owed.iter().map(parts) {
+    for (left, right) in report.temporary_changes.iter().map(parts) {
         // Balancers come as BALANCER/MEMBER, all others as NAME/WORD; the word is what they have in common.
         let (common, own) =
             if members.contains(&right) { (format!("{left}/"), right) } else { (format!("/{right}"), left) };

@@ -4,7 +4,7 @@ use crate::step::action::StageRelease;
 use crate::{
     ids::{MemberName, StepId},
     plan::{Action, Plan, Rehearsed, Step, Strategy, Target, action::Leftover},
-    spec::{Door, WayBack},
+    spec::{BackupMethod, LockoutMethod},
 };
 use std::collections::BTreeSet;
 
@@ -37,24 +37,26 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::ProveNoWriters(_) => "verify that no clients are connected".to_owned(),
         Action::Backup(_) => "back up".to_owned(),
         Action::ProveBackup(proof) => {
-            match plan.targets.databases.get(&proof.database).map(|d| &d.way_back) {
-                Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
-                Some(WayBack::Copy | WayBack::Tablespaces { .. }) => {
+            match plan.targets.databases.get(&proof.database).map(|d| &d.backup_method) {
+                Some(BackupMethod::Program(_)) => {
+                    "let the backup program verify its restore point".to_owned()
+                }
+                Some(BackupMethod::Copy | BackupMethod::Tablespaces { .. }) => {
                     "compare the server's copy with the database".to_owned()
                 }
-                Some(WayBack::Snapshot) => "compare the snapshot with the database".to_owned(),
-                Some(WayBack::Dump | WayBack::Auto) | None => {
+                Some(BackupMethod::Snapshot) => "compare the snapshot with the database".to_owned(),
+                Some(BackupMethod::Dump | BackupMethod::Auto) | None => {
                     "verify the backup with a test restore".to_owned()
                 }
             }
         }
-        Action::ShutDoor(shut) => match plan.targets.databases.get(&shut.database).map(|d| d.door) {
-            Some(Door::Login) => "lock clients out of the database".to_owned(),
-            Some(Door::PathPerEpoch) => "lock clients out of the database file".to_owned(),
+        Action::LockOut(lockout) => match plan.targets.databases.get(&lockout.database).map(|d| d.lockout) {
+            Some(LockoutMethod::Login) => "lock clients out of the database".to_owned(),
+            Some(LockoutMethod::PathPerEpoch) => "lock clients out of the database file".to_owned(),
             None => "lock clients out of the database".to_owned(),
         },
-        Action::MintCredential(_) => "create a temporary login".to_owned(),
-        Action::AdmitHolder(_) => "enable the temporary login".to_owned(),
+        Action::CreateLogin(_) => "create a temporary login".to_owned(),
+        Action::AdmitMigration(_) => "enable the temporary login".to_owned(),
         Action::UpgradeDatabase(upgrade) => {
             let may = plan.policy.upgraders.get(&upgrade.database).map(|m| names(m)).unwrap_or_default();
             let schema = match (upgrade.schema.before.as_str(), upgrade.schema.after.as_str()) {
@@ -73,7 +75,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         }
         Action::CloseGrant(_) if step.ends_stay => "drop the login of the migrating process".to_owned(),
         Action::CloseGrant(_) => "revoke the temporary login".to_owned(),
-        Action::OpenDoor(_) => "unlock the database".to_owned(),
+        Action::Unlock(_) => "unlock the database".to_owned(),
         Action::RestoreDatabase(a) => format!("restore {} to a new database, verify it, swap names", a.set),
         Action::MaintenanceOn(on) if holds(plan, &on.balancer) => "hold requests".to_owned(),
         Action::MaintenanceOff(off) if holds(plan, &off.balancer) => {
@@ -81,7 +83,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         }
         Action::MaintenanceOn(_) => "maintenance page on".to_owned(),
         Action::MaintenanceOff(_) => "maintenance page off, once one member serves".to_owned(),
-        Action::JudgeSchema(judge) => format!("verify that the schema version is {}", judge.schema.after),
+        Action::CheckSchema(check) => format!("verify that the schema version is {}", check.schema.after),
         Action::ChangeSetting(setting) => format!("set {} to {}{by_hand}", setting.name, setting.value),
         Action::RestoreSetting(setting) => format!("revert {}{by_hand}", setting.name),
         Action::KeepSetting(setting) => format!("{} stays {}", setting.name, setting.value),
@@ -196,8 +198,8 @@ pub(super) fn adopts(plan: &Plan) -> Vec<String> {
     let mut lines: Vec<String> = adoption
         .finished
         .iter()
-        .map(|(database, judge)| {
-            format!("{database} has schema version {}: already migrated, no migration will run", judge.after)
+        .map(|(database, check)| {
+            format!("{database} has schema version {}: already migrated, no migration will run", check.after)
         })
         .collect();
     if !at(true).is_empty() {

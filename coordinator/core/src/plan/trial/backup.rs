@@ -7,7 +7,7 @@ use super::{
 use crate::{
     ids::{DatabaseName, MemberName},
     plan::{ActionKind, Plan, SharedTarget, Target},
-    spec::{ClusterSpec, WayBack},
+    spec::{BackupMethod, ClusterSpec},
     time::Millis,
 };
 
@@ -41,9 +41,10 @@ impl TrialOrder {
         copier: impl Fn(&DatabaseName) -> Option<MemberName>,
     ) {
         for (name, spec) in &mut self.targets.databases {
-            if cluster.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Auto) {
-                spec.way_back = copier(name)
-                    .map_or(WayBack::Auto, |on| WayBack::Tablespaces { on, from_bytes: LARGE_TABLE });
+            if cluster.databases.get(name).is_some_and(|spec| spec.backup_method == BackupMethod::Auto) {
+                spec.backup_method = copier(name).map_or(BackupMethod::Auto, |on| {
+                    BackupMethod::Tablespaces { on, from_bytes: LARGE_TABLE }
+                });
             }
         }
     }
@@ -93,18 +94,19 @@ fn deciding<'t>(
 /// Replaces each `auto` in the plan with a method. Returns which, why, and what the loss of the server's disk would cost.
 pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
     let mut lines = Vec::new();
-    let automatic = plan.targets.databases.iter().filter(|(_, spec)| spec.way_back == WayBack::Auto);
+    let automatic =
+        plan.targets.databases.iter().filter(|(_, spec)| spec.backup_method == BackupMethod::Auto);
     for database in Vec::from_iter(automatic.map(|(name, _)| name.clone())) {
         let by_dump = |reason: &str| {
             let risk = "if the server's disk is lost after the backup, the dump has all that was written before the outage";
-            (WayBack::Dump, [format!("a dump during the outage, because {reason}"), risk.to_owned()])
+            (BackupMethod::Dump, [format!("a dump during the outage, because {reason}"), risk.to_owned()])
         };
         let (method, told) = match deciding(plan, trials, &database) {
             None => by_dump("no trial has shown that the server can copy it"),
             Some((_, BackupChoice::Dump { reason })) => by_dump(reason),
             Some((trial, BackupChoice::Copy { dump })) => {
                 estimate_copy(plan, &database, trial);
-                (WayBack::Copy, on_server("the server's own copy", trial, dump))
+                (BackupMethod::Copy, on_server("the server's own copy", trial, dump))
             }
             Some((_, BackupChoice::Tablespaces { tables, .. }))
                 if !is_executor(plan, &database, &tables.on) =>
@@ -123,7 +125,7 @@ pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<Str
                     size(*dumped)
                 );
                 (
-                    WayBack::Tablespaces { on: on.clone(), from_bytes: LARGE_TABLE },
+                    BackupMethod::Tablespaces { on: on.clone(), from_bytes: LARGE_TABLE },
                     on_server(&how, trial, dump),
                 )
             }
@@ -132,7 +134,7 @@ pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<Str
         if plan.steps.iter().any(|step| step.action.kind() == ActionKind::Backup && step.target == target) {
             lines.extend(told.map(|line| format!("{database}: {line}")));
         }
-        plan.targets.databases.entry(database).and_modify(|spec| spec.way_back = method);
+        plan.targets.databases.entry(database).and_modify(|spec| spec.backup_method = method);
     }
     lines
 }

@@ -18,12 +18,12 @@ fn usual(action: &Action, targets: &Targets, stays: bool) -> Option<Millis> {
     };
     let reloads = balancer.is_some_and(|spec| matches!(spec.kind, BalancerKind::Nginx { .. }));
     Some(Millis(match action.kind() {
-        K::MintCredential | K::SwitchRelease => 20,
+        K::CreateLogin | K::SwitchRelease => 20,
         K::Drain if reloads => 500,
         K::Admit if reloads || balancer.is_some_and(|spec| spec.admit_at_once) => 300,
-        K::Drain | K::ProveNoWriters | K::AdmitHolder | K::OpenDoor => 100,
+        K::Drain | K::ProveNoWriters | K::AdmitMigration | K::Unlock => 100,
         K::CloseGrant if stays => 100,
-        K::ShutDoor => 150,
+        K::LockOut => 150,
         K::CloseGrant => 400,
         K::StopService => 500,
         // The balancer's own health check comes first.

@@ -37,11 +37,11 @@ use super::{
     action::{StageRelease, UpgradeDatabase},
     report::utc,
 };
-use crate::spec::{BackupMethod, DatabaseSpec};
+use crate::spec::{BackupMethodKind, DatabaseSpec};
 use crate::{
     fault::{Fault, FaultCode, Report},
     ids::{DatabaseName, MemberName},
-    spec::{Engine, WayBack},
+    spec::{BackupMethod, Engine},
     time::{LogTime, Millis},
     version::Version,
 };
@@ -157,8 +157,8 @@ pub struct Trial {
     /// Size of the live database.
     pub bytes: u64,
     /// By what the database would have been brought back.
-    #[serde(default, skip_serializing_if = "WayBack::is_dump")]
-    pub way_back: WayBack,
+    #[serde(rename = "way_back", default, skip_serializing_if = "BackupMethod::is_dump")]
+    pub backup_method: BackupMethod,
     /// See [`TrialOrder::rate`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
@@ -393,10 +393,10 @@ pub fn against(
             return Some(TrialObjection::UnderWay(trial.on.clone()));
         }
         // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
-        let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
-        let program = way_back.filter(|way_back| matches!(way_back, WayBack::Program(_)));
+        let backup_method = plan.targets.databases.get(database).map(|spec| &spec.backup_method);
+        let program = backup_method.filter(|backup_method| matches!(backup_method, BackupMethod::Program(_)));
         let trial = trials.deciding(database, &way, now).filter(|trial| !trial.is_outdated(plan));
-        let trial = trial.filter(|trial| program.is_none_or(|program| trial.way_back == *program));
+        let trial = trial.filter(|trial| program.is_none_or(|program| trial.backup_method == *program));
         // A backup that could be restored says nothing of the migration.
         let trial = trial.filter(|trial| !(trial.report.backup_only && trial.passed()));
         match trial.and_then(|trial| Some((&trial.on, trial.end.as_ref()?))) {
@@ -414,10 +414,13 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
     for (database, trial) in counting(plan, trials, plan.observed) {
         let database = &database;
         estimate::put_on(plan, trial);
-        let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
+        let backup_method = plan.targets.databases.get(database).map(|spec| spec.backup_method.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
-        let alike = way_back.as_ref().is_some_and(WayBack::is_dump)
-            && matches!(trial.way_back, WayBack::Dump | WayBack::Auto | WayBack::Tablespaces { .. })
+        let alike = backup_method.as_ref().is_some_and(BackupMethod::is_dump)
+            && matches!(
+                trial.backup_method,
+                BackupMethod::Dump | BackupMethod::Auto | BackupMethod::Tablespaces { .. }
+            )
             && trial.rate.is_none();
         for (part, took) in
             trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
@@ -427,13 +430,13 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
             let each = took.0.div_ceil(u64::try_from(steps.len()).unwrap_or(1).max(1));
             steps.into_iter().for_each(|step| step.estimate = Millis(each));
         }
-        let untimed = match way_back {
+        let untimed = match backup_method {
             _ if alike => "",
-            Some(WayBack::Copy) => {
+            Some(BackupMethod::Copy) => {
                 backup::estimate_copy(plan, database, trial);
                 "; the upgrade's backup is not timed, but estimated at 200 MB/s"
             }
-            Some(WayBack::Tablespaces { .. }) => {
+            Some(BackupMethod::Tablespaces { .. }) => {
                 if let Some(BackupChoice::Tablespaces { tables, .. }) = &trial.report.backup {
                     backup::estimate_tablespaces(plan, database, trial, tables);
                 }
@@ -451,9 +454,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
             .targets
             .databases
             .get(database)
-            .filter(|spec| spec.way_back.is_dump() && trial.way_back.is_dump());
+            .filter(|spec| spec.backup_method.is_dump() && trial.backup_method.is_dump());
         if spec.is_some_and(|spec| {
-            spec.engine.capabilities().backup_methods.iter().any(|(_, it)| *it == BackupMethod::Auto)
+            spec.engine.capabilities().backup_methods.iter().any(|(_, it)| *it == BackupMethodKind::Auto)
         }) {
             lines.extend(faster_backup(trial.bytes).map(|advice| format!("{database}: {advice}")));
         }

@@ -4,7 +4,7 @@ use crate::{
     ids::{ClusterId, ClusterName, Digest, Generation, Incarnation, LogIndex, NodeId},
     observe::{ForeignLock, ForeignLocks, HostFacts, Life, MachineFacts, Room, Tool, Writer},
     profile::ProfileCatalog,
-    rollout::state::{Config, Group, Node},
+    rollout::state::{Config, GroupIdentity, Node},
     view::CopyView,
 };
 use std::sync::Arc;
@@ -31,7 +31,7 @@ fn state() -> State {
         at: LogTime(1),
     };
     State {
-        group: Some(Group {
+        group: Some(GroupIdentity {
             cluster: ClusterId("c-1".into()),
             name: ClusterName::new("library").unwrap(),
             generation: Generation(1),
@@ -88,7 +88,7 @@ fn seen(state: &State, looks: &Looks, stale: bool) -> DoctorView {
     let voters: Vec<MemberName> = state.nodes.keys().take(3).cloned().collect();
     let sightings = BTreeMap::from([(name("n1"), Sighting { silent_ms: Some(10), ..Sighting::default() })]);
     let asked = (LogTime(NOW), LogTime(NOW + 500));
-    diagnose(Seen { state, stamp, voters: &voters, looks, sightings: &sightings, asked })
+    diagnose(DoctorFacts { state, stamp, voters: &voters, looks, sightings: &sightings, asked })
 }
 
 /// What is told beyond a healthy cluster, as (subject, verdict, code).
@@ -123,7 +123,7 @@ fn each_thing_that_is_wrong_is_one_finding_with_its_remedy() {
     let lock = |life| ForeignLock {
         tool: Tool::Alfresco,
         lock: "table public.alf_bootstrap_lock".into(),
-        holder: String::new(),
+        held_by: String::new(),
         since: String::new(),
         life,
         proof: "so".into(),
@@ -262,8 +262,14 @@ fn a_copy_of_a_member_is_told_with_its_address() {
         Stamp { source: "n1".into(), as_of: NOW, applied: LogIndex(7), leader: None, term: 1, stale: false };
     let voters: Vec<MemberName> = state.nodes.keys().take(3).cloned().collect();
     let asked = (LogTime(NOW), LogTime(NOW));
-    let view =
-        diagnose(Seen { state: &state, stamp, voters: &voters, looks: &looks, sightings: &sightings, asked });
+    let view = diagnose(DoctorFacts {
+        state: &state,
+        stamp,
+        voters: &voters,
+        looks: &looks,
+        sightings: &sightings,
+        asked,
+    });
     let [found] = view.findings.as_slice() else { panic!("{:?}", view.findings) };
     assert_eq!((found.subject.as_str(), found.code.as_str()), (member.as_str(), "LK6215"));
     assert_eq!(
@@ -291,7 +297,7 @@ fn machines_that_would_not_be_told_apart_are_named() {
 }
 
 #[test]
-fn strangers_are_told_from_members_by_the_addresses_that_hosts_have() {
+fn unknown_clients_are_told_from_members_by_the_addresses_that_hosts_have() {
     let mut state = state();
     state.nodes.get_mut(&name("n2")).unwrap().address = "app2.example:7440".into();
     let spec = &state.config.as_ref().unwrap().spec;

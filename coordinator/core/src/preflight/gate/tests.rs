@@ -83,7 +83,7 @@ fn a_lock_of_the_dead_refuses_a_plan_and_one_of_the_living_is_told_with_it() {
         let lock = ForeignLock {
             tool,
             lock: "table databasechangeloglock, row 1".into(),
-            holder: "h9".into(),
+            held_by: "h9".into(),
             since: "yesterday".into(),
             life,
             proof: "so it is".into(),
@@ -191,10 +191,10 @@ fn what_would_stop_the_rollout_refuses_it_and_nothing_else_does() {
         assert!(said.contains("LK2069") && said.contains(subject) && said.contains("mend it"), "{said}");
         assert!(would_stop(&[finding(subject, FindingVerdict::Warning, "LK2027")], &plan).is_ok());
     }
-    let stranger =
+    let unknown =
         |subject: &str| would_stop(&[finding(subject, FindingVerdict::Warning, code::UNKNOWN_CLIENT)], &plan);
-    assert!(stranger(database.as_str()).is_err());
-    assert!(stranger("another").is_ok());
+    assert!(unknown(database.as_str()).is_err());
+    assert!(unknown("another").is_ok());
     assert!(would_stop(&[finding("another", FindingVerdict::Blocked, "")], &plan).is_ok());
 }
 
@@ -242,7 +242,7 @@ fn old_code_that_would_reach_the_new_schema_blocks_and_a_neighbour_does_not() {
     let declared = Finding::new("main", FindingVerdict::Warning, code::POOLER_QUEUES, "", "");
     assert!(stops(&declared, &needs(&plan)));
 
-    let unlock = plan.steps.iter_mut().find(|step| step.action.kind() == ActionKind::OpenDoor).unwrap();
+    let unlock = plan.steps.iter_mut().find(|step| step.action.kind() == ActionKind::Unlock).unwrap();
     unlock.id = crate::ids::StepId(0);
     assert_eq!(stopped_by(&Overlooked::Unknown, &plan, None), ["LK2032"]);
 }

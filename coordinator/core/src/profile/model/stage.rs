@@ -93,7 +93,7 @@ pub enum On {
     /// Each database.
     Database,
     /// Each database, done by the holder of its grant.
-    Holder,
+    MigratingNode,
 }
 
 /// A step of a profile.

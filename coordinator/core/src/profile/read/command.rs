@@ -6,7 +6,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{CommandTemplate, TableTemplate},
-        place::{Place, RuntimeUse},
+        place::{RuntimeUse, TemplatePosition},
         template::Template,
     },
 };
@@ -22,14 +22,14 @@ impl Context {
         &self,
         table: &Section<'_>,
         key: &'static str,
-        place: Place,
+        place: TemplatePosition,
     ) -> Option<CommandTemplate> {
         let item = table.need(key, &format!("write {key} = [\"PROGRAM\", \"ARGUMENT\"]"))?;
         self.command(&item, place)
     }
 
     /// A command. `place` is that of its environment; arguments never take a password.
-    pub(super) fn command(&self, item: &Item<'_>, place: Place) -> Option<CommandTemplate> {
+    pub(super) fn command(&self, item: &Item<'_>, place: TemplatePosition) -> Option<CommandTemplate> {
         let arguments = place.with_runtime(place.runtime.min(RuntimeUse::Arguments));
         if !matches!(item.value(), DeValue::Table(_)) {
             return Some(CommandTemplate {
@@ -54,7 +54,7 @@ impl Context {
         let unit = self.text_or(&table, "unit", "", place.with_runtime(RuntimeUse::Nothing));
         let user = self.text_or(&table, "user", "", place.with_runtime(RuntimeUse::Nothing));
         let shell = table.get("shell").and_then(|item| item.flag()).unwrap_or(false);
-        let timeout = table.get("timeout").and_then(|item| self.template(&item, Place::PLAIN));
+        let timeout = table.get("timeout").and_then(|item| self.template(&item, TemplatePosition::PLAIN));
         let success = codes(&table, "success", 255).unwrap_or_else(|| vec![0]);
         let restart = codes(&table, "restart", WINDOWS_MAX).unwrap_or_default();
         let busy = codes(&table, "busy", WINDOWS_MAX).unwrap_or_default();

@@ -6,7 +6,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{ParameterDecl, ParameterKind},
-        place::Place,
+        place::TemplatePosition,
         template::{Slot, Template},
     },
     spec::Parameter,
@@ -48,7 +48,7 @@ pub(super) fn check(top: &Section<'_>, context: &Context) {
     // Placeholders must have a meaning wherever the parameter is used.
     let uses = context.uses.borrow();
     for (key, decl) in &context.parameters {
-        let place = uses.get(key).copied().unwrap_or(Place::PLAIN);
+        let place = uses.get(key).copied().unwrap_or(TemplatePosition::PLAIN);
         for (template, _) in templates(decl).filter(|(_, listed)| !listed) {
             if !decl.defaults.is_empty() && !place.database {
                 let text = format!(

@@ -6,8 +6,8 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         ladder::{Ladder, above, rising},
-        place::Place,
-        template::{Part, Template},
+        place::TemplatePosition,
+        template::{Template, TemplatePart},
     },
     version::{VERSION_ALLOWED, Version},
 };
@@ -30,12 +30,13 @@ pub(super) fn read(top: &Section<'_>, context: &Context) -> Option<Paths> {
     let any = table.get("any").and_then(|i| i.flag()).unwrap_or(false);
     let rungs = table.get("versions");
     let named = rungs.as_ref().filter(|item| item.value().as_str().is_some());
-    let named = named.map(|item| context.list(item, Place::PLAIN)).map(|list| parameter(&list?));
+    let named = named.map(|item| context.list(item, TemplatePosition::PLAIN)).map(|list| parameter(&list?));
     let max_hop = table.get("max_hop").map_or(Some(1), |i| i.number(1..=100));
     let from = table.get("from");
     let to = table.get("to").map(|item| version(&item));
     let same_schema = table.get("same_schema").map(|item| same_schema(&item, context));
-    let oldest = table.get("oldest").and_then(|item| context.list(&item, Place::PLAIN)).unwrap_or_default();
+    let oldest =
+        table.get("oldest").and_then(|item| context.list(&item, TemplatePosition::PLAIN)).unwrap_or_default();
     table.finish();
     let bad = |text: &str| -> Option<Ladder> {
         item.fault(Fault::new(FaultCode::BadLadder, text).allowed(
@@ -82,10 +83,13 @@ fn parameter(list: &[Template]) -> Option<String> {
 
 /// Versions that have one schema. A text without placeholders is read here already.
 pub(super) fn same_schema(item: &Item<'_>, context: &Context) -> Option<Vec<Template>> {
-    let texts = context.list(item, Place::PLAIN)?;
+    let texts = context.list(item, TemplatePosition::PLAIN)?;
     for text in texts.iter().filter(|text| text.slots().next().is_none()) {
-        let plain: String =
-            text.parts().iter().map(|part| if let Part::Text(text) = part { text } else { "" }).collect();
+        let plain: String = text
+            .parts()
+            .iter()
+            .map(|part| if let TemplatePart::Text(text) = part { text } else { "" })
+            .collect();
         if plain.split_whitespace().count() < 2 || plain.split_whitespace().any(|v| Version::new(v).is_err())
         {
             item.fault(

@@ -6,7 +6,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{Alternative, TableTemplate},
-        place::Place,
+        place::TemplatePosition,
         proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
         template::Template,
     },
@@ -15,15 +15,15 @@ use std::collections::BTreeMap;
 
 impl Context {
     /// The proofs of a step, if it has any.
-    pub(super) fn proof(&self, step: &Section<'_>, place: Place) -> Option<ProofTemplate> {
+    pub(super) fn proof(&self, step: &Section<'_>, place: TemplatePosition) -> Option<ProofTemplate> {
         let (settle, interval) = self.pace(step);
-        let within = self.text_or(step, "within", "5min", Place::PLAIN);
+        let within = self.text_or(step, "within", "5min", TemplatePosition::PLAIN);
         let probes = self.probes(&step.get_renamed("verify", "prove")?, place)?;
         Some(ProofTemplate { probes, settle, interval, within })
     }
 
     /// When a command that goes on serving has done its work, if the table says it.
-    pub(super) fn until(&self, with: &Section<'_>, place: Place) -> Option<UntilTemplate> {
+    pub(super) fn until(&self, with: &Section<'_>, place: TemplatePosition) -> Option<UntilTemplate> {
         let item = with.get("until")?;
         let probes = self.probes(&item, place).unwrap_or_default();
         if probes.iter().any(|probe| matches!(probe.what, ProbeTemplate::Sql { .. })) {
@@ -34,7 +34,7 @@ impl Context {
             );
         }
         let (settle, interval) = self.pace(with);
-        let stop_wait = self.text_or(with, "stop_wait", "1min", Place::PLAIN);
+        let stop_wait = self.text_or(with, "stop_wait", "1min", TemplatePosition::PLAIN);
         let log = self.text_or(with, "log", "", place);
         Some(UntilTemplate { probes, settle, interval, stop_wait, log, stays: Template::literal("false") })
     }
@@ -42,12 +42,12 @@ impl Context {
     /// How long probes must hold, and how often they are tried.
     fn pace(&self, table: &Section<'_>) -> (Template, Template) {
         (
-            self.text_or(table, "settle", "0s", Place::PLAIN),
-            self.text_or(table, "interval", "500ms", Place::PLAIN),
+            self.text_or(table, "settle", "0s", TemplatePosition::PLAIN),
+            self.text_or(table, "interval", "500ms", TemplatePosition::PLAIN),
         )
     }
 
-    fn probes(&self, list: &Item<'_>, place: Place) -> Option<Vec<Alternative<ProbeTemplate>>> {
+    fn probes(&self, list: &Item<'_>, place: TemplatePosition) -> Option<Vec<Alternative<ProbeTemplate>>> {
         let probe = |item: &Item<'_>| {
             let table = item.table()?;
             let when = self.condition(&table);
@@ -62,7 +62,7 @@ impl Context {
         Some(list.list()?.iter().filter_map(probe).collect())
     }
 
-    fn probe(&self, table: &Section<'_>, item: &Item<'_>, place: Place) -> Option<ProbeTemplate> {
+    fn probe(&self, table: &Section<'_>, item: &Item<'_>, place: TemplatePosition) -> Option<ProbeTemplate> {
         let none = || TableTemplate::Entries(BTreeMap::new());
         if let Some(url) = table.get("http") {
             return Some(ProbeTemplate::Http {
@@ -71,14 +71,14 @@ impl Context {
                 contains: self.text_or(table, "contains", "", place),
                 headers: table.get("headers").and_then(|i| self.table(&i, place)).unwrap_or_else(none),
                 json: table.get("json").and_then(|i| self.table(&i, place)).unwrap_or_else(none),
-                timeout: self.text_or(table, "timeout", "5s", Place::PLAIN),
+                timeout: self.text_or(table, "timeout", "5s", TemplatePosition::PLAIN),
             });
         }
         if let Some(address) = table.get("tcp") {
             let address = self.template(&address, place)?;
             return Some(ProbeTemplate::Tcp {
                 address,
-                timeout: self.text_or(table, "timeout", "5s", Place::PLAIN),
+                timeout: self.text_or(table, "timeout", "5s", TemplatePosition::PLAIN),
             });
         }
         if let Some(query) = table.get("sql") {

@@ -5,13 +5,13 @@ use crate::{
     document::Section,
     profile::{
         model::ServiceTemplate,
-        place::{Place, RuntimeUse},
+        place::{RuntimeUse, TemplatePosition},
         template::Template,
     },
 };
 
 pub(super) fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
-    let place = Place::PLAIN.of_member().with_versions().with_runtime(RuntimeUse::Everything);
+    let place = TemplatePosition::PLAIN.of_member().with_versions().with_runtime(RuntimeUse::Everything);
     let kinds = [
         ("process", Kind::Process),
         ("command", Kind::Command),
@@ -28,29 +28,29 @@ pub(super) fn service(table: &Section<'_>, context: &Context) -> Option<ServiceT
     match kind {
         Kind::Process => {
             let command = context.need_command(table, "command", place);
-            let log = context.need_text(table, "log", Place::PLAIN.of_member().with_versions());
-            let stop_wait = context.text_or(table, "stop_wait", "30s", Place::PLAIN);
+            let log = context.need_text(table, "log", TemplatePosition::PLAIN.of_member().with_versions());
+            let stop_wait = context.text_or(table, "stop_wait", "30s", TemplatePosition::PLAIN);
             Some(ServiceTemplate::Process { command: command?, log: log?, stop_wait })
         }
         Kind::Command => {
             let start = context.need_command(table, "start", place);
             let stop = context.need_command(table, "stop", place);
             let status = context.need_command(table, "status", place);
-            let log = context.text_or(table, "log", "", Place::PLAIN.of_member().with_versions());
+            let log = context.text_or(table, "log", "", TemplatePosition::PLAIN.of_member().with_versions());
             Some(ServiceTemplate::Command { start: start?, stop: stop?, status: status?, log })
         }
         Kind::Windows => windows(table, context),
         Kind::Compose => Some(ServiceTemplate::Compose {
-            roles: table_or_empty(table, "roles", context, Place::PLAIN),
-            wait: context.text_or(table, "wait", "2min", Place::PLAIN),
+            roles: table_or_empty(table, "roles", context, TemplatePosition::PLAIN),
+            wait: context.text_or(table, "wait", "2min", TemplatePosition::PLAIN),
         }),
         Kind::Systemd => {
             let units = table
                 .need("units", "write units = [\"NAME\"]")
-                .and_then(|item| context.list(&item, Place::PLAIN));
-            let roles = table_or_empty(table, "roles", context, Place::PLAIN);
-            let wait = context.text_or(table, "wait", "2min", Place::PLAIN);
-            let log = context.text_or(table, "log", "", Place::PLAIN.of_member().with_versions());
+                .and_then(|item| context.list(&item, TemplatePosition::PLAIN));
+            let roles = table_or_empty(table, "roles", context, TemplatePosition::PLAIN);
+            let wait = context.text_or(table, "wait", "2min", TemplatePosition::PLAIN);
+            let log = context.text_or(table, "log", "", TemplatePosition::PLAIN.of_member().with_versions());
             Some(ServiceTemplate::Systemd { units: units?, roles, wait, log })
         }
     }
@@ -67,7 +67,7 @@ enum Kind {
 }
 
 fn windows(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
-    let place = Place::PLAIN.of_member().with_versions();
+    let place = TemplatePosition::PLAIN.of_member().with_versions();
     let list = |key: &'static str, otherwise: &[&str]| match table.get(key) {
         Some(item) => context.list(&item, place),
         None => Some(otherwise.iter().map(|text| Template::literal(*text)).collect()),
@@ -76,7 +76,7 @@ fn windows(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
     let appcmd = list("appcmd", &["C:\\Windows\\System32\\inetsrv\\appcmd.exe"]);
     let (sites, pools, services) = (list("sites", &[]), list("pools", &[]), list("services", &[]));
     // The web server itself gives a pool 90 s.
-    let wait = context.text_or(table, "wait", "2min", Place::PLAIN);
+    let wait = context.text_or(table, "wait", "2min", TemplatePosition::PLAIN);
     let log = context.text_or(table, "log", "", place);
     Some(ServiceTemplate::Windows {
         sc: sc?,

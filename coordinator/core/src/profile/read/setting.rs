@@ -7,7 +7,7 @@ use crate::{
     ids::SettingName,
     profile::{
         model::{On, SettingTemplate, Stage, StepTemplate, With},
-        place::Place,
+        place::TemplatePosition,
     },
     step::ActionKind,
 };
@@ -40,8 +40,8 @@ fn setting(item: &Item<'_>, context: &Context, names: &mut BTreeSet<SettingName>
     let words = [("each", On::Each), ("database", On::Database)];
     let on = table.get("on").map_or(Some(On::Each), |item| item.word_or_closest(&words));
     let place = match on {
-        Some(On::Database) => Place::PLAIN.of_database().with_versions(),
-        Some(On::Each | On::Holder) | None => Place::PLAIN.of_member().with_versions(),
+        Some(On::Database) => TemplatePosition::PLAIN.of_database().with_versions(),
+        Some(On::Each | On::MigratingNode) | None => TemplatePosition::PLAIN.of_member().with_versions(),
     };
     let read = context.need_command(&table, "read", place);
     let write = context.need_command(&table, "write", place.of_setting());

@@ -7,7 +7,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{Members, On, Stage, StepTemplate, Wait, With},
-        place::{Place, RuntimeUse},
+        place::{RuntimeUse, TemplatePosition},
         proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
         template::Template,
     },
@@ -78,15 +78,15 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     let table = item.table()?;
     let kind = table.need("do", "write do = \"KIND OF STEP\"").and_then(|item| kind(&item));
     let on = table.get("on").and_then(|i| {
-        i.renamed_word(&[("each", On::Each), ("database", On::Database), ("upgrader", On::Holder)])
+        i.renamed_word(&[("each", On::Each), ("database", On::Database), ("upgrader", On::MigratingNode)])
             .map(|on| (on, i))
     });
     let when = context.condition(&table);
     let members = table.get("members").and_then(|item| members(&item));
     let place = |on: On| match on {
-        On::Each => Place::PLAIN.of_member().with_versions(),
-        On::Database => Place::PLAIN.of_database().with_versions(),
-        On::Holder => Place::PLAIN.of_member().of_database().with_versions(),
+        On::Each => TemplatePosition::PLAIN.of_member().with_versions(),
+        On::Database => TemplatePosition::PLAIN.of_database().with_versions(),
+        On::MigratingNode => TemplatePosition::PLAIN.of_member().of_database().with_versions(),
     };
     let setting = kind.filter(|kind| kind.is_about_setting()).map(|_| context.setting_of(&table));
     let natural = match setting {
@@ -100,7 +100,7 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
             let word = |on: On| match on {
                 On::Each => "each",
                 On::Database => "database",
-                On::Holder => "upgrader",
+                On::MigratingNode => "upgrader",
             };
             at.fault(
                 Fault::new(FaultCode::BadStep, "this kind of step cannot run there")
@@ -160,8 +160,9 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     let undo = table.get("undo").and_then(|i| i.text()).unwrap_or_default().to_owned();
     let about = table.get("about").and_then(|i| i.text()).unwrap_or_default().to_owned();
     let facts = table.get("facts").and_then(|i| i.texts()).unwrap_or_default();
-    let duration =
-        |key| -> Option<Template> { table.get(key).and_then(|i| context.template(&i, Place::PLAIN)) };
+    let duration = |key| -> Option<Template> {
+        table.get(key).and_then(|i| context.template(&i, TemplatePosition::PLAIN))
+    };
     let (soft, hard, estimate) = (duration("soft"), duration("hard"), duration("estimate"));
     table.finish();
     Some(StepTemplate {
@@ -181,7 +182,12 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     })
 }
 
-fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &Context) -> Option<With> {
+fn with(
+    table: &Section<'_>,
+    kind: Option<ActionKind>,
+    place: TemplatePosition,
+    context: &Context,
+) -> Option<With> {
     let needs = match kind {
         Some(ActionKind::UpgradeDatabase | ActionKind::Run) => {
             table.need("with", "write with = { command = [\"…\"] }")?.table()?
@@ -190,7 +196,7 @@ fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &C
             let needs = table.need("with", "write with = { from = \"…\", to = \"…\" }")?.table()?;
             let from = context.need_text(&needs, "from", place);
             let to = context.need_text(&needs, "to", place);
-            let ahead = context.text_or(&needs, "ahead", "false", Place::PLAIN);
+            let ahead = context.text_or(&needs, "ahead", "false", TemplatePosition::PLAIN);
             needs.finish();
             return Some(With::Copy { from: from?, to: to?, ahead });
         }
@@ -205,9 +211,9 @@ fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &C
     let command = context.need_command(&needs, "command", place.with_runtime(run_time));
     let until = context.until(&needs, place);
     let with = if kind == Some(ActionKind::UpgradeDatabase) {
-        let resumes = context.text_or(&needs, "resumes", "false", Place::PLAIN.of_database());
+        let resumes = context.text_or(&needs, "resumes", "false", TemplatePosition::PLAIN.of_database());
         let until = until.map(|until| UntilTemplate {
-            stays: context.text_or(&needs, "stays", "false", Place::PLAIN),
+            stays: context.text_or(&needs, "stays", "false", TemplatePosition::PLAIN),
             ..until
         });
         command.map(|command| With::Upgrade { command, resumes, until })
@@ -271,6 +277,6 @@ const fn natural(kind: ActionKind) -> On {
     match kind.properties().by {
         Performer::Member | Performer::Server | Performer::MemberOrShared => On::Each,
         Performer::Shared => On::Database,
-        Performer::Migrator | Performer::BesideMigrator => On::Holder,
+        Performer::Migrator | Performer::BesideMigrator => On::MigratingNode,
     }
 }

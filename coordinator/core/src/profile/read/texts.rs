@@ -6,7 +6,7 @@ use crate::{
     fault::{Fault, FaultCode},
     profile::{
         model::{ParameterKind, TableTemplate},
-        place::{Place, Refusal},
+        place::{SlotRefusal, TemplatePosition},
         template::{SLOTS, Slot, Template, slip},
     },
 };
@@ -15,7 +15,7 @@ use toml::de::DeValue;
 
 impl Context {
     /// A text, number or flag as a template.
-    pub(super) fn template(&self, item: &Item<'_>, place: Place) -> Option<Template> {
+    pub(super) fn template(&self, item: &Item<'_>, place: TemplatePosition) -> Option<Template> {
         let text = match item.value() {
             DeValue::String(text) => text.to_string(),
             DeValue::Integer(_) => item.integer()?.to_string(),
@@ -47,7 +47,7 @@ impl Context {
     }
 
     /// Checks the slots of a template; `list` says that lists may stand here.
-    pub(super) fn check(&self, item: &Item<'_>, template: &Template, place: Place, list: bool) {
+    pub(super) fn check(&self, item: &Item<'_>, template: &Template, place: TemplatePosition, list: bool) {
         for slot in template.slots() {
             if let Some(refusal) = place.refuses(slot) {
                 item.fault(refused(slot, refusal));
@@ -58,7 +58,7 @@ impl Context {
         }
     }
 
-    fn used(&self, item: &Item<'_>, key: &str, place: Place, list: bool) {
+    fn used(&self, item: &Item<'_>, key: &str, place: TemplatePosition, list: bool) {
         let Some(decl) = self.parameters.get(key) else {
             item.fault(self.undeclared(key));
             return;
@@ -82,14 +82,19 @@ impl Context {
         self.uses_at(key, place);
     }
 
-    pub(super) fn uses_at(&self, key: &str, place: Place) {
+    pub(super) fn uses_at(&self, key: &str, place: TemplatePosition) {
         let mut uses = self.uses.borrow_mut();
         let known = uses.get(key).map_or(place, |known| known.and(place));
         uses.insert(key.to_owned(), known);
     }
 
     /// A template that must be there.
-    pub(super) fn need_text(&self, table: &Section<'_>, key: &'static str, place: Place) -> Option<Template> {
+    pub(super) fn need_text(
+        &self,
+        table: &Section<'_>,
+        key: &'static str,
+        place: TemplatePosition,
+    ) -> Option<Template> {
         let item = table.need(key, &format!("write {key} = \"…\""))?;
         self.template(&item, place)
     }
@@ -100,14 +105,14 @@ impl Context {
         table: &Section<'_>,
         key: &'static str,
         default: &str,
-        place: Place,
+        place: TemplatePosition,
     ) -> Template {
         let read = table.get(key).and_then(|item| self.template(&item, place));
         read.or_else(|| Template::parse(default).ok()).unwrap_or_else(|| Template::literal(default))
     }
 
     /// A list of templates, or one parameter of type list.
-    pub(super) fn list(&self, item: &Item<'_>, place: Place) -> Option<Vec<Template>> {
+    pub(super) fn list(&self, item: &Item<'_>, place: TemplatePosition) -> Option<Vec<Template>> {
         let items = match item.value() {
             DeValue::String(_) => vec![item.clone()],
             DeValue::Array(_) => item.list()?,
@@ -127,7 +132,7 @@ impl Context {
     }
 
     /// A table of templates, or one parameter of type table.
-    pub(super) fn table(&self, item: &Item<'_>, place: Place) -> Option<TableTemplate> {
+    pub(super) fn table(&self, item: &Item<'_>, place: TemplatePosition) -> Option<TableTemplate> {
         if let DeValue::String(text) = item.value() {
             let template = self.parse(item, text)?;
             let Some(key) = template.only_parameter() else {
@@ -158,13 +163,14 @@ impl Context {
 }
 
 /// The fault of a slot at a place where it may not stand.
-pub(crate) fn refused(slot: &Slot, refusal: Refusal) -> Fault {
+pub(crate) fn refused(slot: &Slot, refusal: SlotRefusal) -> Fault {
     let code = match refusal {
-        Refusal::Password => FaultCode::PasswordInArguments,
-        Refusal::Runtime => FaultCode::RuntimePlaceholder,
-        Refusal::NoMember | Refusal::NoDatabase | Refusal::NoVersions | Refusal::NoSetting => {
-            FaultCode::BadPlaceholder
-        }
+        SlotRefusal::Password => FaultCode::PasswordInArguments,
+        SlotRefusal::Runtime => FaultCode::RuntimePlaceholder,
+        SlotRefusal::NoMember
+        | SlotRefusal::NoDatabase
+        | SlotRefusal::NoVersions
+        | SlotRefusal::NoSetting => FaultCode::BadPlaceholder,
     };
     Fault::new(code, format!("{slot} is not allowed here")).help(refusal.text())
 }

@@ -9,7 +9,7 @@ use crate::{
         marks::Mark,
         rejection::Rejection,
         rules::{Survey, standbys},
-        state::{GrantState, OwedState, Rollout, State, StepPhase, StepRecord},
+        state::{GrantState, RevertState, Rollout, State, StepPhase, StepRecord},
     },
 };
 use std::sync::Arc;
@@ -88,20 +88,21 @@ pub(in crate::rollout) fn is_shutting(rollout: &Rollout, step: &Step) -> bool {
 /// Whether a member is out of a balancer by this step and has to be so still. A reload of the balancer or a person may let
 /// it in meanwhile; then it is taken out again, whatever the rollout waits for. Giving it back ends that.
 pub(in crate::rollout) fn stays_out(rollout: &Rollout, step: &Step) -> bool {
-    let owed = |key| rollout.owed.get(key).is_some_and(|owed| owed.state == OwedState::Owed);
+    let to_revert =
+        |key| rollout.temporary_changes.get(key).is_some_and(|change| change.state == RevertState::ToRevert);
     // Also one whose repetition failed: who was out has to be out still, and one bad look at the balancer is no end of that.
     let tried = |record: &StepRecord| record.attempt > Attempt(0) && record.phase != StepPhase::NotNeeded;
     let is_out = rollout.record(step.id).is_some_and(tried);
     let given_back = |other: &Step| {
         let phase = rollout.phase(other.id);
-        other.settles == step.owes
+        other.settles == step.makes_change
             && matches!(phase, Some(StepPhase::Assigned { .. } | StepPhase::Failed { .. }))
     };
     step.action.kind() == ActionKind::Drain
         && is_out
         // Whoever turned back wants everybody in again.
         && rollout.way_of(step.id) == rollout.way()
-        && step.owes.as_ref().is_some_and(owed)
+        && step.makes_change.as_ref().is_some_and(to_revert)
         && !rollout.plan.every_step().any(given_back)
 }
 
@@ -143,17 +144,19 @@ fn check_who(rollout: &Rollout, step: &Step, member: &MemberName) -> Result<(), 
         Who::Member(_) => wrong(Cause::OtherMembersStep),
         Who::Executor if executor() == Some(member) => Ok(()),
         Who::Executor => wrong(Cause::NotExecutor),
-        Who::ExecutorNotHolder if executor() != Some(member) => wrong(Cause::NotExecutor),
-        Who::ExecutorNotHolder if !is_sole && holder(rollout, step.grant.as_ref()) == Some(member) => {
+        Who::ExecutorNotMigrating if executor() != Some(member) => wrong(Cause::NotExecutor),
+        Who::ExecutorNotMigrating
+            if !is_sole && migrating_node(rollout, step.grant.as_ref()) == Some(member) =>
+        {
             wrong(Cause::Migrates)
         }
-        Who::ExecutorNotHolder => Ok(()),
-        Who::Holder(d) if holder(rollout, Some(d)) == Some(member) => Ok(()),
-        Who::Holder(_) => wrong(Cause::DoesNotMigrate),
+        Who::ExecutorNotMigrating => Ok(()),
+        Who::MigratingNode(d) if migrating_node(rollout, Some(d)) == Some(member) => Ok(()),
+        Who::MigratingNode(_) => wrong(Cause::DoesNotMigrate),
     }
 }
 
-fn holder<'a>(rollout: &'a Rollout, database: Option<&DatabaseName>) -> Option<&'a MemberName> {
+fn migrating_node<'a>(rollout: &'a Rollout, database: Option<&DatabaseName>) -> Option<&'a MemberName> {
     database.and_then(|d| rollout.grants.get(d)).filter(|g| g.state != GrantState::Closed).map(|g| &g.member)
 }
 
@@ -183,14 +186,14 @@ pub(super) fn set_executor(
     // other agent acts on the target.
     let busy = rollout.plan.every_step().any(|s| {
         s.target.shared().as_ref() == Some(target)
-            && !matches!(s.who, Who::Holder(_))
+            && !matches!(s.who, Who::MigratingNode(_))
             && rollout.record(s.id).is_some_and(|r| matches!(r.phase, StepPhase::Assigned { .. }))
     });
     if busy {
         return Err(Rejection::ExecutorBusy { target: target.clone() });
     }
     if let SharedTarget::Database(d) = target
-        && holder(rollout, Some(d)) == Some(member)
+        && migrating_node(rollout, Some(d)) == Some(member)
         && !rollout.plan.policy.is_sole_agent(target, member)
     {
         return wrong(Cause::Migrates);

@@ -6,7 +6,7 @@ use crate::{
     plan::Action,
     rollout::{
         EventKind,
-        automatic::{Stage, cancellable, is_unmodified, stage},
+        automatic::{PolicyStage, cancellable, is_unmodified, stage},
         command::HaltCause,
         rejection::Rejection,
         rollback::Method,
@@ -25,17 +25,17 @@ pub(super) fn auto_rollback(
     let refusal = Rejection::WrongState { status: rollout.status().word().to_owned() };
     let Some(Stop::Halted { cause, since }) = rollout.stop.clone() else { return Err(refusal) };
     match (stage(rollout), obstacle) {
-        (Some(Stage::Turn), Some(obstacle)) => {
+        (Some(PolicyStage::Turn), Some(obstacle)) => {
             let obstacle = clip(obstacle);
             rollout.note(at, None, EventKind::RollbackDeclined { obstacle: obstacle.clone() });
             rollout.automatic.declined = Some((since, obstacle));
         }
-        (Some(Stage::Turn), None) => turn(rollout, at, cause),
-        (Some(Stage::EndMigration), None) => {
+        (Some(PolicyStage::Turn), None) => turn(rollout, at, cause),
+        (Some(PolicyStage::EndMigration), None) => {
             cancel(rollout, at);
             rollback::close_attempts(rollout);
         }
-        (Some(Stage::Continue), None) => {
+        (Some(PolicyStage::Continue), None) => {
             for failed in control::failed_steps(rollout).collect::<Vec<_>>() {
                 control::make_ready(rollout, at, failed);
             }

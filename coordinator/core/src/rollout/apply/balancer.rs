@@ -31,10 +31,13 @@ pub(super) fn exclude(
             record.phase = StepPhase::NotNeeded;
         }
     }
-    let owed = rollout.owed.iter_mut().filter(|(_, owed)| owed.state.is_open() && steps.contains(&owed.step));
+    let temporary_changes = rollout
+        .temporary_changes
+        .iter_mut()
+        .filter(|(_, change)| change.state.is_open() && steps.contains(&change.step));
     let mut changes = Vec::new();
-    for (key, owed) in owed {
-        owed.state = exclusion.accepts();
+    for (key, change) in temporary_changes {
+        change.state = exclusion.accepts();
         changes.push(key.clone());
     }
     let (by, reason) = (exclusion.by.clone(), reason.to_owned());

@@ -32,7 +32,7 @@ pub(super) fn refute(rollout: &mut Rollout, at: &At<'_>, id: StepId, word: Word,
 /// Halts if what was read after the migrating node left contradicts the success that it reported.
 pub(super) fn check_migration(rollout: &mut Rollout, at: &At<'_>, step: &Step) {
     let Action::UpgradeDatabase(upgrade) = &step.action else { return };
-    let Some(read) = rollout.outputs.get(&StepValue::Judge.of(&upgrade.database)) else { return };
+    let Some(read) = rollout.outputs.get(&StepValue::SchemaFound.of(&upgrade.database)) else { return };
     let schema = upgrade.schema.at_backup(&upgrade.database, &rollout.outputs);
     let (before, after, read) = (schema.before.trim(), schema.after.trim(), read.trim());
     let migrated = rollout.outputs.get(&StepValue::CatalogMigrated.of(&upgrade.database));

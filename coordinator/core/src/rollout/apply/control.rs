@@ -56,10 +56,10 @@ pub(super) fn turn_back(rollout: &mut Rollout, decision: Decision) {
     let plan = rollout.plan.clone();
     for step in &plan.undo {
         let needed = step
-            .while_owed
+            .while_changed
             .as_ref()
             .or(step.settles.as_ref())
-            .is_some_and(|k| rollout.owed.get(k).is_some_and(|o| o.state.is_open()));
+            .is_some_and(|k| rollout.temporary_changes.get(k).is_some_and(|o| o.state.is_open()));
         if !needed
             && !is_worker_under_way(rollout, step)
             && let Some(record) = rollout.steps.get_mut(&step.id)

@@ -9,7 +9,7 @@ use crate::{
     cluster::ClientAddress,
     identity::Right,
     ids::{BalancerName, DatabaseName, MemberName, StepId},
-    plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, StepValue, Target},
+    plan::{Action, ActionKind, ChangeKey, Direction, SharedTarget, Step, StepValue, Target},
     rollout::{
         Cause, EventKind,
         command::HaltCause,
@@ -180,7 +180,7 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
             {
                 // Whoever upgrades it cannot work its door.
                 let may = plan.policy.upgraders.get(database).map(Vec::as_slice).unwrap_or_default();
-                others.any(|door| may.iter().filter(stays).any(|upgrader| upgrader != door))
+                others.any(|executor| may.iter().filter(stays).any(|upgrader| upgrader != executor))
             }
             SharedTarget::Database(_) | SharedTarget::Balancer(_) => others.next().is_some(),
         };
@@ -227,7 +227,7 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
         ) => lost == member,
         Some(
             HaltCause::StepFailed { .. }
-            | HaltCause::OwedDiffers { .. }
+            | HaltCause::RevertDiffers { .. }
             | HaltCause::Recovered { .. }
             | HaltCause::OutageTooLong { .. }
             | HaltCause::ErrorsRose { .. }
@@ -255,7 +255,8 @@ fn serves<'a>(rollout: &'a Rollout, member: &MemberName) -> Vec<(&'a BalancerNam
         let target = Target::Balancer(balancer.clone(), member.clone());
         let step = |kind| rollout.way_steps().iter().find(|s| s.action.kind() == kind && s.target == target);
         let let_in = step(ActionKind::Admit).is_some_and(|s| rollout.is_tried(s.id));
-        let taken = rollout.owed.get(&OwedKey(target.to_string())).is_some_and(|o| o.state.is_open());
+        let taken =
+            rollout.temporary_changes.get(&ChangeKey(target.to_string())).is_some_and(|o| o.state.is_open());
         let found = plan.bound.out.get(balancer).is_some_and(|out| out.contains_key(member));
         if let_in || !(taken || found) {
             all.push((balancer, step(ActionKind::Drain)));
@@ -333,9 +334,9 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
     let plan = rollout.plan.clone();
     let drains: Vec<StepId> =
         serves(rollout, member).iter().filter_map(|(_, drain)| Some((*drain)?.id)).collect();
-    let owed: Vec<OwedKey> = rollout
-        .owed_open()
-        .filter(|(_, owed)| rollout.step(owed.step).and_then(about) == Some(member))
+    let changes: Vec<ChangeKey> = rollout
+        .changes_to_revert()
+        .filter(|(_, change)| rollout.step(change.step).and_then(about) == Some(member))
         .map(|(key, _)| key.clone())
         .collect();
     let sets: Vec<_> = match (rollout.way(), rollout.no_return()) {
@@ -366,13 +367,17 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
             grant.state = GrantState::Closing;
         }
     }
-    for key in &owed {
-        if let Some(owed) = rollout.owed.get_mut(key) {
-            owed.state = exclusion.accepts();
+    for key in &changes {
+        if let Some(change) = rollout.temporary_changes.get_mut(key) {
+            change.state = exclusion.accepts();
         }
     }
     let (by, reason) = (exclusion.by.clone(), exclusion.reason.clone());
-    rollout.note(at, None, EventKind::MemberExcluded { member: member.clone(), by, reason, changes: owed });
+    rollout.note(
+        at,
+        None,
+        EventKind::MemberExcluded { member: member.clone(), by, reason, changes: changes },
+    );
     rollout.excluded.members.insert(member.clone(), exclusion.clone());
     if exclusion.may_run() {
         rollout.excluded.may_run.insert(member.clone());

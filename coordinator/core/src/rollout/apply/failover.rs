@@ -9,7 +9,7 @@ use crate::{
         Course, EventKind, Rollout, StepPhase, Stop, Word,
         command::{HaltCause, Verdict},
         replication::{Fact, FactKind, History},
-        state::{GrantState, OwedState},
+        state::{GrantState, RevertState},
     },
     stored::v1::text,
 };
@@ -87,7 +87,7 @@ const fn withdraw_loss_acceptance(rollout: &mut Rollout) {
 /// A backup leaves no row, so the migration attempt after it has to vouch for it.
 fn has(fence: &Fence, kind: FactKind, fact: &Fact) -> bool {
     let witness = match kind {
-        FactKind::Lockout | FactKind::Restore | FactKind::Unlock => fence.door,
+        FactKind::Lockout | FactKind::Restore | FactKind::Unlock => fence.lockout,
         FactKind::Backup => fence.attempt,
         FactKind::Migration => fence.ended,
     };
@@ -133,8 +133,8 @@ fn repeat(rollout: &mut Rollout, steps: impl IntoIterator<Item = StepId>) {
 fn take_unlock_back(rollout: &mut Rollout, history: &mut History) {
     let Some(unlock) = history.facts.remove(&FactKind::Unlock) else { return };
     let key = rollout.step(unlock.step).and_then(|step| step.settles.clone());
-    if let Some(owed) = key.and_then(|key| rollout.owed.get_mut(&key)) {
-        owed.state = OwedState::Owed;
+    if let Some(change) = key.and_then(|key| rollout.temporary_changes.get_mut(&key)) {
+        change.state = RevertState::ToRevert;
     }
     repeat(rollout, [unlock.step]);
 }

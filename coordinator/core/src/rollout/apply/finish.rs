@@ -47,8 +47,8 @@ pub(in crate::rollout) fn is_all_done(rollout: &Rollout) -> Result<(), Rejection
     if let Some(grant) = rollout.grants.values().find(|g| g.state != GrantState::Closed) {
         return Err(Rejection::GrantOpen(grant.member.clone()));
     }
-    match rollout.owed_open().next() {
-        Some((key, _)) => Err(Rejection::StillOwed(key.clone())),
+    match rollout.changes_to_revert().next() {
+        Some((key, _)) => Err(Rejection::NotReverted(key.clone())),
         None => Ok(()),
     }
 }

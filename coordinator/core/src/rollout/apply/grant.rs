@@ -5,7 +5,7 @@ use crate::{
     ids::{DatabaseName, MemberName, RolloutId, Token},
     plan::{
         Action, ActionKind, SharedTarget, Step, StepValue,
-        action::{DatabaseAction, SchemaJudge, UpgradeDatabase},
+        action::{DatabaseAction, SchemaProbe, UpgradeDatabase},
     },
     rollout::{
         Cause, EventKind,
@@ -73,7 +73,7 @@ pub(super) fn elect(
     rollout.grants.insert(database.clone(), grant);
     rollout.successors.remove(database);
     // What an earlier grant left is no judgement of what this one leaves.
-    rollout.outputs.remove(&StepValue::Judge.of(database));
+    rollout.outputs.remove(&StepValue::SchemaFound.of(database));
     rollout.note(at, None, EventKind::Elected { member: member.clone(), database: database.clone(), token });
     Ok(())
 }
@@ -120,10 +120,10 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
     if at.observes {
         super::contradiction::check_migration(rollout, at, &upgrade);
     }
-    let judged = rollout.outputs.get(&StepValue::Judge.of(database)).cloned();
-    let verdict = match (&upgrade.action, judged.as_deref()) {
+    let schema_found = rollout.outputs.get(&StepValue::SchemaFound.of(database)).cloned();
+    let verdict = match (&upgrade.action, schema_found.as_deref()) {
         (Action::UpgradeDatabase(UpgradeDatabase { schema, .. }), Some(value)) => {
-            judge(&schema.at_backup(database, &rollout.outputs), value)
+            schema_verdict(&schema.at_backup(database, &rollout.outputs), value)
         }
         _ => Verdict::Touched,
     };
@@ -136,12 +136,12 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
             StepPhase::Assigned { member, token, at: began, .. }
                 if verdict == Verdict::Finished && !at.observes =>
             {
-                let evidence = text::lost_but_finished(&member, judged.as_deref().unwrap_or(""));
+                let evidence = text::lost_but_finished(&member, schema_found.as_deref().unwrap_or(""));
                 record.phase =
                     StepPhase::Done { member, token, began, ended: at.time, evidence, action_ms: None };
             }
             StepPhase::Assigned { member, token, .. } => {
-                let text = text::lost_and_locked_out(at.typed, &member, judged.as_deref());
+                let text = text::lost_and_locked_out(at.typed, &member, schema_found.as_deref());
                 record.phase = StepPhase::Failed {
                     member,
                     token,
@@ -153,7 +153,7 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
             }
             StepPhase::Failed { member, token, at, code, text, verdict: old } => {
                 // What was read after the holder was proven out is the last word, if anything was read.
-                let verdict = if judged.is_some() { Some(verdict) } else { old.or(Some(verdict)) };
+                let verdict = if schema_found.is_some() { Some(verdict) } else { old.or(Some(verdict)) };
                 record.phase = StepPhase::Failed { member, token, at, code, text, verdict };
             }
             StepPhase::Pending | StepPhase::Done { .. } | StepPhase::NotNeeded => {}
@@ -192,9 +192,9 @@ pub(super) fn renewed(
         Action::UpgradeDatabase(action) => Some(action.schema.at_backup(database, &rollout.outputs)),
         _ => None,
     });
-    let read = outputs.get(&StepValue::Judge.of(database)).map(String::as_str);
+    let read = outputs.get(&StepValue::SchemaFound.of(database)).map(String::as_str);
     if let (Some(schema), Some(value)) = (&schema, read)
-        && judge(schema, value) == Verdict::Untouched
+        && schema_verdict(schema, value) == Verdict::Untouched
     {
         if let Some(grant) = rollout.grants.get_mut(database) {
             grant.verdict = Some(Verdict::Untouched);
@@ -231,7 +231,7 @@ pub(super) fn begin_anew(rollout: &mut Rollout, database: &DatabaseName) {
 }
 
 /// The judge: what a schema's version means. Without a known value it never says anything but `touched`.
-pub fn judge(schema: &SchemaJudge, value: &str) -> Verdict {
+pub fn schema_verdict(schema: &SchemaProbe, value: &str) -> Verdict {
     if !schema.after.is_empty() && value == schema.after {
         Verdict::Finished
     } else if !schema.before.is_empty() && value == schema.before {

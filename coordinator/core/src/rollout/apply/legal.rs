@@ -8,7 +8,6 @@ use crate::rollout::{
 
 /// A rollout's status without its details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
-#[allow(missing_docs, reason = "each is described at the variant of Status with the same name")]
 pub enum StatusKind {
     Running,
     Paused,
@@ -83,8 +82,8 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (
             C::Outcome
             | C::ReportBlocked
-            | C::AcceptOwed
-            | C::OwedIntent
+            | C::AcceptChange
+            | C::RecordChange
             | C::SetExecutor
             | C::Assign
             | C::PermitAddress

@@ -10,7 +10,7 @@ use crate::{
         command::Enrol,
         limits,
         rejection::Rejection,
-        state::{Group, JoinToken, Node, Opening, State},
+        state::{GroupIdentity, JoinToken, Node, Opening, State},
     },
     time::LogTime,
 };
@@ -26,7 +26,7 @@ pub(super) fn init(
         Some(group) if group.cluster == *cluster && group.generation == generation => Ok(()),
         Some(_) => Err(Rejection::NotInitialised(Cause::AlreadyInitialised)),
         None => {
-            state.group = Some(Group { cluster: cluster.clone(), name: name.clone(), generation });
+            state.group = Some(GroupIdentity { cluster: cluster.clone(), name: name.clone(), generation });
             Ok(())
         }
     }

@@ -19,7 +19,6 @@ pub mod legal;
 mod membership;
 mod notified;
 mod outcome;
-mod owed;
 mod people;
 mod plans;
 mod recourse;
@@ -29,6 +28,7 @@ mod restore;
 mod rollback;
 mod submission;
 mod takeover;
+mod temporary_changes;
 mod trust;
 
 use super::{
@@ -54,7 +54,7 @@ pub(super) use assign::{is_shutting, stays_out};
 pub(super) use control::{failed_steps, may_retry};
 pub(super) use exclude::{may_exclude, may_exclude_lost, stopped_by_rollout};
 pub(super) use finish::{is_all_done, may_finish};
-pub use grant::judge;
+pub use grant::schema_verdict;
 pub(super) use grant::{first_step as grant_first_step, upgrade_step};
 pub(super) use plans::check_config;
 pub(crate) use submission::check_current;
@@ -170,7 +170,9 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         }
         Command::Elect { rollout, database, member } => grant::elect(state, at, *rollout, database, member)?,
         Command::Assign { rollout, step, member } => assign::assign(state, at, *rollout, *step, member)?,
-        Command::OwedIntent { attempt, captured } => owed::intent(state, at, attempt, captured)?,
+        Command::RecordChange { attempt, captured } => {
+            temporary_changes::intent(state, at, attempt, captured)?
+        }
         Command::ReportBlocked { attempt, blocked } => {
             outcome::blocked(state, at, attempt, blocked.as_ref())?
         }
@@ -185,7 +187,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Resume => control::resume(state, at)?,
         Command::Abort { reason } => control::abort(state, at, reason)?,
         Command::Retry { step } => control::retry(state, at, *step)?,
-        Command::AcceptOwed { key, reason } => owed::accept(state, at, key, reason)?,
+        Command::AcceptChange { key, reason } => temporary_changes::accept(state, at, key, reason)?,
         Command::Halt { rollout, cause } => control::halt(state, at, *rollout, cause)?,
         Command::Trust(command) => trust::change(state, at, command)?,
         Command::Recover { generation, lost, reason } => {

@@ -1,6 +1,6 @@
 //! An agent's last word on an attempt.
 
-use super::{At, active, grant, owed};
+use super::{At, active, grant, temporary_changes};
 use crate::{
     plan::{ActionKind, Direction, Step, StepValue},
     rollout::{
@@ -9,7 +9,7 @@ use crate::{
         limits,
         marks::TWIN_GROUP,
         rejection::Rejection,
-        state::{GrantState, OwedState, Rollout, State, StepPhase, Stop},
+        state::{GrantState, RevertState, Rollout, State, StepPhase, Stop},
         word::Word,
     },
     stored::v1::text,
@@ -22,7 +22,7 @@ pub(super) fn blocked(
     report: Option<&BlockedReport>,
 ) -> Result<(), Rejection> {
     let rollout = active(state)?;
-    owed::assigned(rollout, attempt)?;
+    temporary_changes::assigned(rollout, attempt)?;
     if let Some(record) = rollout.steps.get_mut(&attempt.step)
         && let StepPhase::Assigned { blocked, .. } = &mut record.phase
     {
@@ -47,7 +47,7 @@ pub(super) fn outcome(
     if is_repetition(rollout, attempt) {
         return Ok(());
     }
-    owed::assigned(rollout, attempt)?;
+    temporary_changes::assigned(rollout, attempt)?;
     let step = rollout.step(attempt.step).ok_or(Rejection::UnknownStep(attempt.step))?.clone();
     if rollout.is_interrupted(step.id) {
         set(rollout, &step, StepPhase::Pending);
@@ -80,12 +80,12 @@ pub(super) fn outcome(
                     member: attempt.member.clone(),
                     token: attempt.token,
                     at: at.time,
-                    code: Word::OwedDiffers.into(),
+                    code: Word::RevertDiffers.into(),
                     text: text::read_back(&key, read_back.as_deref().unwrap_or("")),
                     verdict: None,
                 };
                 set(rollout, &step, phase);
-                halt(rollout, at, HaltCause::OwedDiffers { key });
+                halt(rollout, at, HaltCause::RevertDiffers { key });
                 return Ok(());
             }
             if let Err(text) = grant::renewed(rollout, at, &step, outputs) {
@@ -206,25 +206,25 @@ fn gives_back_wrongly(
     rollout: &Rollout,
     step: &Step,
     read_back: Option<&str>,
-) -> Option<crate::plan::OwedKey> {
+) -> Option<crate::plan::ChangeKey> {
     let key = step.settles.as_ref().filter(|_| step.action.kind() != ActionKind::KeepSetting)?;
-    let owed = rollout.owed.get(key).filter(|o| o.state.is_open())?;
-    (read_back? != owed.captured).then(|| key.clone())
+    let change = rollout.temporary_changes.get(key).filter(|o| o.state.is_open())?;
+    (read_back? != change.captured).then(|| key.clone())
 }
 
 fn settle(rollout: &mut Rollout, at: &At<'_>, step: &Step, read_back: Option<&str>) {
-    if let Some(owed) = step.owes.as_ref().and_then(|k| rollout.owed.get_mut(k))
-        && owed.state == OwedState::Intent
+    if let Some(change) = step.makes_change.as_ref().and_then(|k| rollout.temporary_changes.get_mut(k))
+        && change.state == RevertState::Intent
     {
-        owed.state = OwedState::Owed;
+        change.state = RevertState::ToRevert;
     }
     let keeps = step.action.kind() == ActionKind::KeepSetting;
     if (read_back.is_some() || keeps)
-        && let Some(owed) = step.settles.as_ref().and_then(|k| rollout.owed.get_mut(k))
-        && owed.state.is_open()
+        && let Some(change) = step.settles.as_ref().and_then(|k| rollout.temporary_changes.get_mut(k))
+        && change.state.is_open()
     {
         let at = at.time;
-        owed.state = if keeps { OwedState::Kept { at } } else { OwedState::Restored { at } };
+        change.state = if keeps { RevertState::Kept { at } } else { RevertState::Restored { at } };
     }
 }
 

@@ -108,7 +108,7 @@ pub(super) fn start(
         successors: BTreeMap::new(),
         grants: BTreeMap::new(),
         excluded: Excluded::of(&state.excluded, &state.guard_openings),
-        owed: BTreeMap::new(),
+        temporary_changes: BTreeMap::new(),
         outputs: BTreeMap::new(),
         failures: 0,
         events: Vec::new(),

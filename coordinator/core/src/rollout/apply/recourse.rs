@@ -7,7 +7,7 @@ use crate::{
     rollout::{
         EventKind, absent,
         aside::{self, brings_in, takes_out},
-        automatic::{Recourse, Stage, stage, waits_for_agent},
+        automatic::{PolicyStage, Recourse, stage, waits_for_agent},
         excluded::about,
         reinstate,
         rejection::Rejection,
@@ -23,7 +23,7 @@ pub(super) fn take(
 ) -> Result<(), Rejection> {
     let rollout = active_is(state, id)?;
     let refusal = Rejection::WrongState { status: rollout.status().word().to_owned() };
-    let is_chosen = stage(rollout) == Some(Stage::GoOn(recourse.clone()));
+    let is_chosen = stage(rollout) == Some(PolicyStage::GoOn(recourse.clone()));
     match recourse {
         Recourse::Exclude(member) => {
             let (way, stop) = (absent::course(rollout, member).ok_or(refusal)?, rollout.stop.clone());
@@ -73,15 +73,15 @@ fn reinstate(rollout: &mut Rollout, at: &At<'_>) {
     (rollout.automatic.cause, rollout.automatic.reinstated) = (None, Some((at.time, obstacle)));
     let ends_stay = rollout.plan.steps.iter().any(|step| step.ends_stay && !rollout.is_settled(step.id));
     let is_undone = |step: &&Step| {
-        let is_owed = step
+        let is_to_revert = step
             .settles
             .as_ref()
-            .and_then(|key| rollout.owed.get(key))
-            .is_some_and(|owed| owed.state.is_open());
+            .and_then(|key| rollout.temporary_changes.get(key))
+            .is_some_and(|change| change.state.is_open());
         let is_due = if step.ends_stay {
             ends_stay
         } else {
-            brings_in(step) || is_owed || !rollout.is_settled(step.id)
+            brings_in(step) || is_to_revert || !rollout.is_settled(step.id)
         };
         is_due && about(step).is_none_or(|member| rollout.set_aside_at(member).is_none())
     };

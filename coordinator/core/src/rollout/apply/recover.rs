@@ -127,8 +127,11 @@ fn look_anew(rollout: &mut Rollout, lost: &BTreeSet<MemberName>) {
 fn stands(rollout: &Rollout, step: &Step, lost: &BTreeSet<MemberName>, by_lost: bool) -> bool {
     // Drained, stopped and shut hold still until they are given back. The door is shut again with a token of the new
     // generation, which claims that generation in the database's ledger before any grant.
-    let holds =
-        step.owes.as_ref().and_then(|key| rollout.owed.get(key)).is_some_and(|owed| owed.state.is_open());
+    let holds = step
+        .makes_change
+        .as_ref()
+        .and_then(|key| rollout.temporary_changes.get(key))
+        .is_some_and(|change| change.state.is_open());
     let own = matches!(&step.who, Who::Member(member) if lost.contains(member));
     match step.action.kind().properties().after_recovery {
         AfterRecovery::WhileInForce => holds,

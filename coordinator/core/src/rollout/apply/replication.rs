@@ -20,11 +20,11 @@ pub(super) fn record(rollout: &mut Rollout, at: &At<'_>, step: &Step, token: Tok
     let migrated =
         step.grant.is_some() && upgrade_step(rollout, database).is_some_and(|step| rollout.is_tried(step.id));
     let kind = match step.action.kind() {
-        ActionKind::ShutDoor => Some(FactKind::Lockout),
+        ActionKind::LockOut => Some(FactKind::Lockout),
         ActionKind::ProveBackup => Some(FactKind::Backup),
         ActionKind::CloseGrant if migrated => Some(FactKind::Migration),
         ActionKind::RestoreDatabase => Some(FactKind::Restore),
-        ActionKind::OpenDoor => Some(FactKind::Unlock),
+        ActionKind::Unlock => Some(FactKind::Unlock),
         _ => None,
     };
     let fact =

@@ -8,7 +8,7 @@ use crate::{
     rollout::{
         Cause, EventKind,
         rejection::Rejection,
-        state::{Course, GrantState, OwedState, Restore, Rollout, State, StepPhase},
+        state::{Course, GrantState, Restore, RevertState, Rollout, State, StepPhase},
     },
 };
 
@@ -55,8 +55,12 @@ pub(super) fn restore(
 /// Lets a restore go on, or begin.
 pub(super) fn make_ready(rollout: &mut Rollout, at: &At<'_>, begins: bool) {
     // What was to stay for the new release's sake is the old one's again.
-    for owed in rollout.owed.values_mut().filter(|owed| matches!(owed.state, OwedState::Kept { .. })) {
-        owed.state = OwedState::Owed;
+    for change in rollout
+        .temporary_changes
+        .values_mut()
+        .filter(|change| matches!(change.state, RevertState::Kept { .. }))
+    {
+        change.state = RevertState::ToRevert;
     }
     let ids: Vec<_> = rollout.plan.restore.iter().map(|step| step.id).collect();
     if at.observes && !begins {
@@ -92,7 +96,7 @@ fn is_changed(rollout: &Rollout, step: &Step) -> bool {
     let unseen = |phase: &StepPhase| matches!(phase, StepPhase::Failed { code, .. } if code == STATE_UNKNOWN);
     let begun = |back: &Step| {
         let record = rollout.record(back.id).filter(|record| record.attempt > Attempt(0));
-        back.settles == step.owes && record.is_some_and(|record| !unseen(&record.phase))
+        back.settles == step.makes_change && record.is_some_and(|record| !unseen(&record.phase))
     };
     matches!((&step.action, &step.target), (Action::ChangeSetting(_), Target::Member(_)))
         && !rollout.plan.steps.iter().any(begun)

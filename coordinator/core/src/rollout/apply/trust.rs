@@ -77,12 +77,12 @@ fn room_for_operator(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
     if state.trust.operators.len() >= limits::OPERATORS_MAX {
         // An earlier certificate may outlive the newest, and must not get its old role back.
         let valid = state.trust.credentials.values().filter(|credential| credential.expires >= at.time);
-        let holders: std::collections::BTreeSet<&str> =
+        let people: std::collections::BTreeSet<&str> =
             valid.map(|credential| credential.name.as_str()).collect();
         state
             .trust
             .operators
-            .retain(|name, o| o.revoked.is_some() || o.expires >= at.time || holders.contains(name.as_str()));
+            .retain(|name, o| o.revoked.is_some() || o.expires >= at.time || people.contains(name.as_str()));
     }
     if state.trust.operators.len() >= limits::OPERATORS_MAX {
         return Err(Rejection::Limit(Cause::Operators { max: limits::OPERATORS_MAX }));
@@ -126,7 +126,7 @@ fn needed(rollout: &Rollout, member: &MemberName) -> Option<Cause> {
                 // What any agent can do is taken from a lost one when it is gone.
                 let others_can = rollout
                     .step(*step)
-                    .is_some_and(|s| matches!(s.who, Who::Executor | Who::ExecutorNotHolder));
+                    .is_some_and(|s| matches!(s.who, Who::Executor | Who::ExecutorNotMigrating));
                 if !others_can || !exclude::is_lost(rollout, member) {
                     return Some(Cause::RunsStep { step: *step, rollout: id });
                 }

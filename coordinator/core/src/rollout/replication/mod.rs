@@ -146,7 +146,7 @@ impl History {
         let both = [FactKind::Lockout, FactKind::Unlock].into_iter();
         let last =
             both.filter_map(|kind| Some((kind, self.facts.get(&kind)?))).max_by_key(|(_, fact)| fact.token);
-        last.filter(|(_, fact)| fence.door < Some(fact.token))
+        last.filter(|(_, fact)| fence.lockout < Some(fact.token))
     }
 
     /// Takes in an observation. Under one primary a standby that vanishes is still expected; a new primary has its own.

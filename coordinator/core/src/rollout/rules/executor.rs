@@ -5,7 +5,7 @@ use crate::{
     ids::{DatabaseName, MemberName},
     plan::{Action, SharedTarget, Step},
     rollout::{apply::upgrade_step, command::Command, next::Facts, state::Rollout, word::Word},
-    spec::WayBack,
+    spec::BackupMethod,
 };
 
 /// Hands a step to the executor of its target, or first the target to who should do the step. That is not `never`,
@@ -47,8 +47,8 @@ fn for_step(
     let may = |m: &MemberName| Some(m) != never && (has_files(m) || !by_member);
     let keeper = match &step.action {
         Action::Backup(set) => {
-            match rollout.plan.targets.databases.get(&set.database).map(|spec| &spec.way_back) {
-                Some(WayBack::Tablespaces { on, .. }) => Some(on).filter(named),
+            match rollout.plan.targets.databases.get(&set.database).map(|spec| &spec.backup_method) {
+                Some(BackupMethod::Tablespaces { on, .. }) => Some(on).filter(named),
                 _ => None,
             }
         }

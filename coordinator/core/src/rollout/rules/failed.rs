@@ -39,7 +39,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
     let restore = remedy::rollback(rollout).filter(|_| rollout.may_restore());
     let without = match &step.who {
         Who::Member(member) => remedy::without(rollout, member),
-        Who::Executor | Who::ExecutorNotHolder | Who::Holder(_) => remedy::without_balancer(step),
+        Who::Executor | Who::ExecutorNotMigrating | Who::MigratingNode(_) => remedy::without_balancer(step),
     };
     let retry = Choice::Retry { step: step.id };
     Wait::for_person(code, text, remedy::or(retry, without.into_iter().chain(restore)))

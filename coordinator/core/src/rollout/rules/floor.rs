@@ -7,7 +7,7 @@ use super::{Sight, Wait, remedy};
 use crate::rollout::advice::manual;
 use crate::{
     ids::MemberName,
-    plan::{ActionKind, Direction, OwedKey, Step, Target},
+    plan::{ActionKind, ChangeKey, Direction, Step, Target},
     rollout::word::Word,
 };
 
@@ -31,8 +31,9 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let servers = &rollout.plan.targets.balancers.get(balancer)?.servers;
     let (away, present): (Vec<&MemberName>, Vec<&MemberName>) =
         servers.keys().filter(|other| *other != member).partition(|other| {
-            let drained = |key: &&OwedKey| key.0 == format!("{balancer}/{other}");
-            let out = rollout.excluded.has(other) || rollout.owed_open().any(|(key, _)| drained(&key));
+            let drained = |key: &&ChangeKey| key.0 == format!("{balancer}/{other}");
+            let out =
+                rollout.excluded.has(other) || rollout.changes_to_revert().any(|(key, _)| drained(&key));
             out || !facts.is_alive(other, rollout)
         });
     (present.len() < floor).then(|| {

@@ -32,7 +32,7 @@ pub fn loss(rollout: &Rollout) -> Loss {
         return Loss::Uncounted;
     }
     // Where nobody has decided on the rollback, what workers and starting members wrote counts too, unless it is exempt.
-    let unlocked = |step: &Step| matches!(step.action, Action::OpenDoor(_)) && rollout.is_tried(step.id);
+    let unlocked = |step: &Step| matches!(step.action, Action::Unlock(_)) && rollout.is_tried(step.id);
     if !(rollout.has_served()
         || (rollout.automatic.cause.is_some() && rollout.plan.steps.iter().any(unlocked)))
     {

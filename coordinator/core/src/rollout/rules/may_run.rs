@@ -10,7 +10,7 @@ use crate::{
 
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
     let rollout = survey.rollout;
-    if step.action.kind() != ActionKind::OpenDoor || !rollout.is_upgraded() {
+    if step.action.kind() != ActionKind::Unlock || !rollout.is_upgraded() {
         return None;
     }
     let member = rollout.excluded.may_run.first()?;

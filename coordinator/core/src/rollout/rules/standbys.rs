@@ -26,7 +26,7 @@ pub(in crate::rollout) fn holds(rollout: &Rollout, step: &Step) -> Option<(StepI
     rollout.databases.iter().find_map(|(database, history)| {
         let own = matches!(&step.target, Target::Database(name) if name == database);
         let lets_in = matches!(kind, ActionKind::Admit | ActionKind::MaintenanceOff)
-            || (own && kind == ActionKind::OpenDoor);
+            || (own && kind == ActionKind::Unlock);
         if !own && !lets_in {
             return None;
         }

@@ -8,7 +8,7 @@ use crate::{
     rollout::{
         absent,
         apply::failed_steps,
-        automatic::{self, Stage},
+        automatic::{self, PolicyStage},
         command::{Command, HaltCause},
         next::Facts,
         state::{Decision, Rollout, Status, StepPhase},
@@ -52,7 +52,7 @@ fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
     let wait = halted(rollout, facts, cause);
     let (more, first) = match (stage, missing) {
         (None, _) => return wait,
-        (Some(Stage::Declined(reason)), _) => (format!("no automatic rollback: {reason}"), None),
+        (Some(PolicyStage::Declined(reason)), _) => (format!("no automatic rollback: {reason}"), None),
         // The policy does the rest.
         (Some(_), Some(member)) => (
             format!("the automatic rollback waits for the agent of {member}"),
@@ -99,7 +99,7 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         }
         HaltCause::MemberFailed { member, .. } => (remedy::FIX.to_owned(), remedy::without(rollout, member)),
         HaltCause::UpgraderLost { member, .. } => (format!("bring {member}'s agent back"), None),
-        HaltCause::OwedDiffers { key } => (format!("fix {key} by hand"), None),
+        HaltCause::RevertDiffers { key } => (format!("fix {key} by hand"), None),
         HaltCause::Recovered { .. } => ("join the lost members again".to_owned(), None),
         HaltCause::OutageTooLong { .. } => return Wait::for_person(code, text, [next.into()]),
         HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => {

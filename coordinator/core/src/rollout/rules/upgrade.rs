@@ -75,10 +75,10 @@ pub(super) fn after_grant(
         Some(Verdict::Finished) => "has the new schema version",
         Some(Verdict::Touched) | None => "may be partly migrated",
     };
-    let judged = format!("{} is locked out; database \"{database}\" {verdict}", grant.member);
+    let explanation = format!("{} is locked out; database \"{database}\" {verdict}", grant.member);
     if let Ok(next) = may_regrant(rollout, database) {
         let first = if next == Takeover::Restored { "the backup is restored, then " } else { "" };
-        return by_itself(format!("{judged}: {first}the migration runs again automatically"));
+        return by_itself(format!("{explanation}: {first}the migration runs again automatically"));
     }
     let takeover = |restore_first| Choice::Takeover { database: database.clone(), restore_first }.into();
     let again = may_restore_first(rollout, database).is_ok().then(|| takeover(true));
@@ -89,7 +89,7 @@ pub(super) fn after_grant(
             .into_iter()
             .flatten();
     match may_take_over(rollout, database) {
-        Ok(Takeover::Further | Takeover::Restored) => by_person(judged, vec![takeover(false)]),
+        Ok(Takeover::Further | Takeover::Restored) => by_person(explanation, vec![takeover(false)]),
         Ok(Takeover::Record) => {
             let text = format!(
                 "{database} has the new schema version, but its migration did not report success and may be half done; {} is locked out",
@@ -100,10 +100,10 @@ pub(super) fn after_grant(
             by_person(text, from_backup.chain([overrule]).collect())
         }
         Err(Rejection::RestoreNeeded) if rollout.spans_failover(database) => {
-            by_person(judged, from_backup.collect())
+            by_person(explanation, from_backup.collect())
         }
         Err(Rejection::RestoreNeeded) => {
-            by_person(format!("{judged}, and the migration tool cannot resume"), from_backup.collect())
+            by_person(format!("{explanation}, and the migration tool cannot resume"), from_backup.collect())
         }
         Err(_) => None,
     }

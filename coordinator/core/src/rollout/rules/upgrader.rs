@@ -48,7 +48,7 @@ pub(super) fn elect(
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct UpgraderScore {
     /// Somebody else can work the database's door meanwhile. Without that no grant is given.
-    door_worked: bool,
+    manages_lockout: bool,
     /// It was not lost with the grant before this one.
     not_lost: bool,
     /// Users get to it again. Who was taken out by hand before stays out, and the first one back shall end the outage.
@@ -72,8 +72,8 @@ fn best(
     database: &DatabaseName,
 ) -> Option<(MemberName, Option<MemberName>)> {
     let candidates = rollout.plan.policy.upgraders.get(database)?;
-    let door = SharedTarget::Database(database.clone());
-    let at_door = rollout.executors.get(&door);
+    let target = SharedTarget::Database(database.clone());
+    let at_lockout = rollout.executors.get(&target);
     let lost = rollout.grants.get(database).filter(|grant| grant.lost).map(|grant| &grant.member);
     candidates
         .iter()
@@ -82,14 +82,14 @@ fn best(
         .filter(|(_, m)| rollout.successors.get(database).is_none_or(|named| named == *m))
         .map(|(at, m)| {
             let comes_back = comes_back(rollout, m);
-            let other = executor::candidate(rollout, facts, &door, |other| other != m);
+            let other = executor::candidate(rollout, facts, &target, |other| other != m);
             let score = UpgraderScore {
-                door_worked: other.is_some(),
+                manages_lockout: other.is_some(),
                 not_lost: lost != Some(m),
                 comes_back,
                 tried: rollout.trials.get(database).is_some_and(|trial| trial.on == *m),
                 not_keeper: rollout.keeper(database) != Some(m),
-                not_executor: at_door != Some(m),
+                not_executor: at_lockout != Some(m),
                 not_leader: facts.me != *m,
                 order: Reverse(at),
             };
@@ -106,6 +106,7 @@ fn comes_back(rollout: &Rollout, member: &MemberName) -> bool {
         .steps
         .iter()
         .filter(|step| matches!(&step.action, Action::Drain(server) if server.member == *member));
-    let mut owed = drained.filter_map(|step| rollout.owed.get(step.owes.as_ref()?)).peekable();
-    owed.peek().is_none() || owed.any(|owed| !owed.was_out())
+    let mut changes =
+        drained.filter_map(|step| rollout.temporary_changes.get(step.makes_change.as_ref()?)).peekable();
+    changes.peek().is_none() || changes.any(|change| !change.was_out())
 }

@@ -8,7 +8,7 @@ use super::{Sight, Wait, start_time::goes_ahead};
 use crate::rollout::advice::{Advice, Choice, manual};
 use crate::{
     cluster::Window,
-    plan::{Direction, OwedKey, Phase, Step, longest, until_served},
+    plan::{ChangeKey, Direction, Phase, Step, longest, until_served},
     rollout::{next::Facts, state::Rollout, word::Word},
     time::Millis,
 };
@@ -29,7 +29,8 @@ pub enum Hours {
         again: Millis,
     },
     /// It is shut and opens after so long.
-    Shut {
+    #[serde(rename = "shut")]
+    Closed {
         /// After so long.
         again: Millis,
     },
@@ -54,7 +55,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
             ));
         }
         Some(Hours::Open { left, again, .. }) => (left, again),
-        Some(Hours::Shut { again }) => {
+        Some(Hours::Closed { again }) => {
             return Some(until_open(format!("the maintenance window {window} is closed"), *again));
         }
         Some(Hours::Unsure { why }) => return Some(unsure(window, why)),
@@ -89,7 +90,7 @@ pub(super) struct Budget<'a> {
     /// How long it takes to give back what is owed now.
     back: Millis,
     /// How long it takes to give back each setting.
-    undo: BTreeMap<&'a OwedKey, u64>,
+    undo: BTreeMap<&'a ChangeKey, u64>,
 }
 
 impl<'a> Budget<'a> {
@@ -102,8 +103,8 @@ impl<'a> Budget<'a> {
             return None;
         }
         let tried = |s: &Step| rollout.is_tried(s.id);
-        let owed: BTreeSet<&OwedKey> = rollout.owed_open().map(|(key, _)| key).collect();
-        let gives = |s: &'a Step| s.settles.as_ref().or(s.while_owed.as_ref());
+        let changes: BTreeSet<&ChangeKey> = rollout.changes_to_revert().map(|(key, _)| key).collect();
+        let gives = |s: &'a Step| s.settles.as_ref().or(s.while_changed.as_ref());
         let mut undo = BTreeMap::new();
         for (key, step) in plan.undo.iter().filter_map(|s| Some((gives(s)?, s))) {
             *undo.entry(key).or_insert(0) += step.estimate.0;
@@ -113,7 +114,7 @@ impl<'a> Budget<'a> {
             hours: facts.window.as_ref(),
             begun: plan.steps.iter().any(|s| !goes_ahead(rollout, s) && tried(s)),
             out: plan.steps.iter().any(|s| s.phase == Phase::Outage && tried(s)),
-            back: longest(plan.undo.iter().filter(|s| gives(s).is_some_and(|key| owed.contains(key)))),
+            back: longest(plan.undo.iter().filter(|s| gives(s).is_some_and(|key| changes.contains(key)))),
             undo,
         })
     }
@@ -136,7 +137,7 @@ impl<'a> Budget<'a> {
         let back = if all.iter().any(|s| s.irreversible) {
             longest(plan.restore.iter()).0
         } else {
-            let own = all.iter().filter_map(|s| self.undo.get(s.owes.as_ref()?));
+            let own = all.iter().filter_map(|s| self.undo.get(s.makes_change.as_ref()?));
             self.back.0.saturating_add(own.sum())
         };
         let need = forward.saturating_add(back);

@@ -26,7 +26,7 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
     };
     let chosen = match &step.who {
         Who::Member(member) => by(member, true),
-        Who::Holder(database) => match rollout.grants.get(database) {
+        Who::MigratingNode(database) => match rollout.grants.get(database) {
             Some(grant) if grant.state != GrantState::Closed => {
                 by(&grant.member, grant.state == GrantState::Open)
             }
@@ -36,9 +36,9 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
             let never = rollout.grant_before(step).map(|grant| &grant.member);
             executor::assign(rollout, facts, step, never)
         }
-        Who::ExecutorNotHolder => {
-            let holder = step.grant.as_ref().and_then(|d| rollout.grants.get(d)).map(|g| &g.member);
-            executor::assign(rollout, facts, step, holder)
+        Who::ExecutorNotMigrating => {
+            let migrating_node = step.grant.as_ref().and_then(|d| rollout.grants.get(d)).map(|g| &g.member);
+            executor::assign(rollout, facts, step, migrating_node)
         }
     };
     chosen.map_err(|(word, text)| {
@@ -48,7 +48,7 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
                 vec![without, back]
             }
             Who::Member(member) => remedy::or(back, remedy::without(rollout, member)),
-            Who::Holder(_) | Who::Executor | Who::ExecutorNotHolder => vec![back],
+            Who::MigratingNode(_) | Who::Executor | Who::ExecutorNotMigrating => vec![back],
         };
         // Who waits for a grant waits for its first step.
         Wait { holds: word != Word::NoGrant, ..Wait::for_person(word, text, remedy) }

@@ -6,12 +6,12 @@ mod grant;
 mod incidents;
 pub(crate) mod names;
 mod opening;
-mod owed;
 pub mod pairs;
 mod renewal;
 mod rollout;
 mod status;
 mod step;
+mod temporary_changes;
 mod ways;
 
 pub use course::{Course, Stop};
@@ -19,10 +19,10 @@ pub use decision::{Decision, Restore};
 pub use grant::{Grant, GrantState};
 pub use incidents::{FailedAttempt, HaltEnd, HaltRecord, Incidents};
 pub use opening::Opening;
-pub use owed::{Owed, OwedState, was_out};
 pub use rollout::{Event, Rollout};
 pub use status::Status;
 pub use step::{StepPhase, StepRecord};
+pub use temporary_changes::{RevertState, TemporaryChange, was_out};
 
 use super::{
     command::Reply, excluded::Exclusion, marks::Marks, notices::Delivery, people::CertificateOrigin,
@@ -53,7 +53,7 @@ pub struct State {
     /// Never falling wall-clock time of the log.
     pub time: LogTime,
     /// The group's own identity; none before `Init`.
-    pub group: Option<Group>,
+    pub group: Option<GroupIdentity>,
     /// The cluster file in force.
     pub config: Option<Arc<Config>>,
     /// Enrolled nodes.
@@ -116,7 +116,7 @@ pub struct Submission {
 
 /// The group's identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct GroupIdentity {
     /// Unique id.
     pub cluster: ClusterId,
     /// Name for people.

@@ -60,7 +60,7 @@ words! {
 words! {
     /// The state of a temporary change.
     ChangeState {
-        Owed = "owed",
+        ToRevert = "owed",
         Restored = "restored",
         Perhaps = "perhaps",
         Kept = "kept",

@@ -1,10 +1,10 @@
 //! One execution of one plan. What follows from it is in `course` and `ways`, its stored form in `stored::v1`.
 
-use super::{Approval, Course, Grant, Incidents, Owed, StepPhase, StepRecord, Stop};
+use super::{Approval, Course, Grant, Incidents, StepPhase, StepRecord, Stop, TemporaryChange};
 use crate::{
     identity::Actor,
     ids::{Attempt, DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
-    plan::{OwedKey, Plan, SharedTarget, trial::Trials},
+    plan::{ChangeKey, Plan, SharedTarget, trial::Trials},
     rollout::{
         EventKind, automatic::Automatic, excluded::Excluded, replication::History, rollback::RollbackRecord,
     },
@@ -57,7 +57,7 @@ pub struct Rollout {
     /// Whom it goes on without.
     pub excluded: Excluded,
     /// Settings that were changed.
-    pub owed: BTreeMap<OwedKey, Owed>,
+    pub temporary_changes: BTreeMap<ChangeKey, TemporaryChange>,
     /// Values that steps left for later ones.
     pub outputs: BTreeMap<String, String>,
     /// Attempts that failed.
@@ -117,7 +117,7 @@ impl Rollout {
     }
 
     /// What is still owed, oldest key first.
-    pub fn owed_open(&self) -> impl Iterator<Item = (&OwedKey, &Owed)> {
-        self.owed.iter().filter(|(_, o)| o.state.is_open())
+    pub fn changes_to_revert(&self) -> impl Iterator<Item = (&ChangeKey, &TemporaryChange)> {
+        self.temporary_changes.iter().filter(|(_, o)| o.state.is_open())
     }
 }

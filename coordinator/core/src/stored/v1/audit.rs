@@ -8,7 +8,7 @@ use super::{joined, rejection};
 use crate::{
     audit::{AuditEntry, AuditHead},
     ids::{Digest, LogIndex},
-    plan::OwedKey,
+    plan::ChangeKey,
     rollout::{
         Command, Envelope, OutcomeResult, Reply, TrustCommand,
         automatic::Recourse,
@@ -61,14 +61,14 @@ const fn kind(kind: CommandKind) -> &'static str {
         CommandKind::SetExecutor => "set-executor",
         CommandKind::Elect => "elect",
         CommandKind::Assign => "assign",
-        CommandKind::OwedIntent => "owed-intent",
+        CommandKind::RecordChange => "owed-intent",
         CommandKind::ReportBlocked => "report-blocked",
         CommandKind::Outcome => "outcome",
         CommandKind::Pause => "pause",
         CommandKind::Resume => "resume",
         CommandKind::Abort => "abort",
         CommandKind::Retry => "retry",
-        CommandKind::AcceptOwed => "accept-owed",
+        CommandKind::AcceptChange => "accept-owed",
         CommandKind::Halt => "halt",
         CommandKind::Finish => "finish",
         CommandKind::Takeover => "takeover",
@@ -164,7 +164,7 @@ fn about(command: &Command) -> String {
             format!("{member} upgrades {database}, rollout {rollout}")
         }
         Command::Assign { rollout, step, member } => format!("step {step} to {member}, rollout {rollout}"),
-        Command::OwedIntent { attempt: a, .. } => attempt(a),
+        Command::RecordChange { attempt: a, .. } => attempt(a),
         Command::ReportBlocked { attempt: a, blocked: Some(b) } => format!("{}: {}", attempt(a), b.code),
         Command::ReportBlocked { attempt: a, blocked: None } => format!("{}: goes on", attempt(a)),
         Command::Outcome { attempt: a, result } => match result {
@@ -184,7 +184,7 @@ fn about(command: &Command) -> String {
         }
         Command::Rollback { rollout, .. } => format!("rollout {rollout}"),
         Command::Cancel { step, .. } | Command::Retry { step } => format!("step {step}"),
-        Command::AcceptOwed { key, .. } => key.to_string(),
+        Command::AcceptChange { key, .. } => key.to_string(),
         Command::Halt { rollout, .. } | Command::Finish { rollout } => format!("rollout {rollout}"),
         Command::Trust(command) => trusted(command),
         Command::Recover { generation, lost, .. } => {
@@ -268,7 +268,7 @@ fn why(command: &Command) -> String {
         Command::Pause { reason }
         | Command::Abort { reason }
         | Command::AcceptSchema { reason, .. }
-        | Command::AcceptOwed { reason, .. }
+        | Command::AcceptChange { reason, .. }
         | Command::Takeover { reason, .. }
         | Command::Restore { reason, .. }
         | Command::Rollback { reason, .. }
@@ -296,7 +296,7 @@ fn why(command: &Command) -> String {
                 format!("{}: {member}, step {step}", cause.code())
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),
-            HaltCause::OwedDiffers { key: OwedKey(key) } => format!("{}: {key}", cause.code()),
+            HaltCause::RevertDiffers { key: ChangeKey(key) } => format!("{}: {key}", cause.code()),
             HaltCause::Recovered { .. }
             | HaltCause::OutageTooLong { .. }
             | HaltCause::ErrorsRose { .. }
@@ -312,7 +312,7 @@ fn why(command: &Command) -> String {
         | Command::SetExecutor { .. }
         | Command::Elect { .. }
         | Command::Assign { .. }
-        | Command::OwedIntent { .. }
+        | Command::RecordChange { .. }
         | Command::ReportBlocked { .. }
         | Command::Outcome { .. }
         | Command::Resume

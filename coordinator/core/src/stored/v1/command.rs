@@ -9,7 +9,7 @@ use crate::{
         Attempt, ClusterId, ClusterName, DatabaseName, Digest, Generation, Incarnation, LogIndex, MemberName,
         NodeId, PlanHash, RequestId, RolloutId, StepId, Token,
     },
-    plan::{ActionKind, OwedKey, SharedTarget},
+    plan::{ActionKind, ChangeKey, SharedTarget},
     rollout::{
         Command, Envelope, Opening, OutcomeResult,
         command::{AttemptRef, BlockedReport, Enrol, HaltCause, Verdict},
@@ -461,7 +461,7 @@ impl HaltV1 {
             HaltCause::OutageTooLong { limit } => HaltV1::OutageTooLong { limit: limit.0 },
             HaltCause::BackInService { text } => HaltV1::BackInService { text },
             HaltCause::ErrorsRose { text } => HaltV1::ErrorsRose { text },
-            HaltCause::OwedDiffers { key } => HaltV1::OwedDiffers { key: key.0 },
+            HaltCause::RevertDiffers { key } => HaltV1::OwedDiffers { key: key.0 },
             HaltCause::Recovered { generation } => HaltV1::Recovered { generation: generation.0 },
             HaltCause::TwinGroup { step } => HaltV1::TwinGroup { step: step.0 },
             HaltCause::MemberFailed { member, step, text } => {
@@ -485,7 +485,7 @@ impl HaltV1 {
             HaltV1::OutageTooLong { limit } => HaltCause::OutageTooLong { limit: crate::time::Millis(limit) },
             HaltV1::BackInService { text } => HaltCause::BackInService { text },
             HaltV1::ErrorsRose { text } => HaltCause::ErrorsRose { text },
-            HaltV1::OwedDiffers { key } => HaltCause::OwedDiffers { key: OwedKey(key) },
+            HaltV1::OwedDiffers { key } => HaltCause::RevertDiffers { key: ChangeKey(key) },
             HaltV1::Recovered { generation } => HaltCause::Recovered { generation: Generation(generation) },
             HaltV1::TwinGroup { step } => HaltCause::TwinGroup { step: StepId(step) },
             HaltV1::MemberFailed { member: m, step, text } => {

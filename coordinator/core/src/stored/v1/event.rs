@@ -4,7 +4,7 @@ use super::sentences::{joined, sentences};
 use crate::{
     cluster::ClientAddress,
     ids::{BalancerName, DatabaseName, Generation, MemberName, PlanHash, StepId, Token},
-    plan::{ActionKind, OwedKey, SharedTarget, Target},
+    plan::{ActionKind, ChangeKey, SharedTarget, Target},
     rollout::{loss::UNCOUNTED, replication::FactKind},
     version::Version,
 };
@@ -35,8 +35,8 @@ sentences! {
         Done { kind: ActionKind, target: Target } = "{kind} {target} done";
         Failed { kind: ActionKind, target: Target, code: String } = "{kind} {target} failed: {code}";
         Refuted { code: String, text: String } = "no longer true: {code}: {text}";
-        ChangeRecorded { key: OwedKey } = "owes {key}";
-        ChangeAccepted { by: String, key: OwedKey, reason: String } = "{by} answers for {key}: {reason}";
+        ChangeRecorded { key: ChangeKey } = "owes {key}";
+        ChangeAccepted { by: String, key: ChangeKey, reason: String } = "{by} answers for {key}: {reason}";
 
         Paused { by: String, reason: String } = "paused by {by}: {reason}";
         Resumed { by: String } = "resumed by {by}";
@@ -53,9 +53,9 @@ sentences! {
         ConfirmedComplete { database: DatabaseName, by: String, reason: String }
             = "{database} is finished, says {by}: {reason}";
 
-        MemberExcluded { member: MemberName, by: String, reason: String, changes: Vec<OwedKey> }
+        MemberExcluded { member: MemberName, by: String, reason: String, changes: Vec<ChangeKey> }
             = "{member} is excluded by {by}: {reason}{}", answers_for(by, changes);
-        BalancerExcluded { balancer: BalancerName, by: String, reason: String, changes: Vec<OwedKey> }
+        BalancerExcluded { balancer: BalancerName, by: String, reason: String, changes: Vec<ChangeKey> }
             = "the balancer {balancer} is excluded by {by}: {reason}{}", answers_for(by, changes);
         InstanceExcluded { instance: String, by: String, reason: String }
             = "the database instance {instance} is excluded by {by}: {reason}";
@@ -118,7 +118,7 @@ fn given_up(rows: Option<u64>) -> String {
     }
 }
 
-fn answers_for(by: &str, changes: &[OwedKey]) -> String {
+fn answers_for(by: &str, changes: &[ChangeKey]) -> String {
     if changes.is_empty() { String::new() } else { format!("; {by} answers for {}", joined(changes, " ")) }
 }
 

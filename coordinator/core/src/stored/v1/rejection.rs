@@ -72,8 +72,8 @@ fn sentence(rejection: &Rejection) -> String {
         R::RestoreNeeded => {
             "the database was judged touched and the tool cannot resume: it must be restored first"
         }
-        R::StillOwed(key) => &format!("still owed: {key}"),
-        R::NotOwed(key) => &format!("{key} is not owed"),
+        R::NotReverted(key) => &format!("still owed: {key}"),
+        R::NothingToRevert(key) => &format!("{key} is not owed"),
         R::Unsettled(step) => &format!("step {step} is not settled"),
         R::FailedStep(step) => &format!("step {step} failed: use retry"),
         R::UnknownMember(member) => &format!("{member} is not a member of the group"),
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use crate::{
         ids::{Attempt, DatabaseName, MemberName, RolloutId, StepId, Token},
-        step::{OwedKey, SharedTarget},
+        step::{ChangeKey, SharedTarget},
     };
 
     /// As release 0.1.0 wrote them.
@@ -175,8 +175,8 @@ mod tests {
                 R::RestoreNeeded,
                 "the database was judged touched and the tool cannot resume: it must be restored first",
             ),
-            (R::StillOwed(OwedKey("main/door".into())), "still owed: main/door"),
-            (R::NotOwed(OwedKey("main/door".into())), "main/door is not owed"),
+            (R::NotReverted(ChangeKey("main/door".into())), "still owed: main/door"),
+            (R::NothingToRevert(ChangeKey("main/door".into())), "main/door is not owed"),
             (R::Unsettled(step), "step 7 is not settled"),
             (R::FailedStep(step), "step 7 failed: use retry"),
             (R::UnknownMember(member()), "n1 is not a member of the group"),

@@ -3,13 +3,13 @@
 use crate::{
     identity::Actor,
     ids::{Attempt, DatabaseName, Generation, MemberName, PlanHash, RolloutId, StepId},
-    plan::{OwedKey, Plan, SharedTarget, trial::Trials},
+    plan::{ChangeKey, Plan, SharedTarget, trial::Trials},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
         automatic::Automatic,
         replication::History,
         rollback::RollbackRecord,
-        state::{Approval, Decision, Event, Grant, Incidents, Owed, Restore, pairs},
+        state::{Approval, Decision, Event, Grant, Incidents, Restore, TemporaryChange, pairs},
     },
     time::LogTime,
 };
@@ -49,7 +49,8 @@ struct RolloutV1 {
     successors: BTreeMap<DatabaseName, MemberName>,
     #[serde(default, skip_serializing_if = "Excluded::is_empty")]
     excluded: Excluded,
-    owed: BTreeMap<OwedKey, Owed>,
+    #[serde(rename = "owed")]
+    temporary_changes: BTreeMap<ChangeKey, TemporaryChange>,
     outputs: BTreeMap<String, String>,
     #[serde(default, getter = "pause", skip_serializing_if = "Option::is_none")]
     pause: Option<Decision>,
@@ -131,7 +132,7 @@ impl From<RolloutV1> for Rollout {
             grants: stored.grants,
             successors: stored.successors,
             excluded: stored.excluded,
-            owed: stored.owed,
+            temporary_changes: stored.temporary_changes,
             outputs: stored.outputs,
             failures: stored.failures,
             events: stored.events,

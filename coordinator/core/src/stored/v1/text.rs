@@ -4,7 +4,7 @@
 
 use crate::{
     ids::{DatabaseName, MemberName, StepId},
-    plan::OwedKey,
+    plan::ChangeKey,
     rollout::loss::Loss,
 };
 
@@ -30,7 +30,7 @@ pub fn no_answer(member: &MemberName, step: StepId) -> String {
     format!("{member} is past the deadline of step {step} and says nothing")
 }
 
-pub fn read_back(key: &OwedKey, value: &str) -> String {
+pub fn read_back(key: &ChangeKey, value: &str) -> String {
     format!("{key} reads back as {value:?}")
 }
 

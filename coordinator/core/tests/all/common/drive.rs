@@ -320,15 +320,15 @@ impl Group {
             self.outcome(&assignment.attempt, OutcomeResult::Dropped);
             return;
         }
-        if assignment.step.owes.is_some() {
+        if assignment.step.makes_change.is_some() {
             let captured = original(&assignment.step.action).to_owned();
-            self.commit(None, Command::OwedIntent { attempt: assignment.attempt.clone(), captured });
+            self.commit(None, Command::RecordChange { attempt: assignment.attempt.clone(), captured });
         }
         let mut result = good(assignment);
         if let (Action::CloseGrant(a), OutcomeResult::Done { outputs, .. }) =
             (&assignment.step.action, &mut result)
         {
-            outputs.insert(StepValue::Judge.of(&a.database), self.left.clone());
+            outputs.insert(StepValue::SchemaFound.of(&a.database), self.left.clone());
             let runs_on = assignment.inputs.contains_key(&StepValue::StayUnit.of(&a.database));
             if runs_on && self.keeps_login && assignment.step.grant.is_some() {
                 outputs.insert(StepValue::StayLogin.of(&a.database), "lk_main".to_owned());
@@ -381,7 +381,7 @@ pub fn original(action: &Action) -> &'static str {
 pub fn good(assignment: &Assignment) -> OutcomeResult {
     let mut outputs = BTreeMap::new();
     if let Action::CloseGrant(a) = &assignment.step.action {
-        outputs.insert(StepValue::Judge.of(&a.database), "26".to_owned());
+        outputs.insert(StepValue::SchemaFound.of(&a.database), "26".to_owned());
     }
     if let Action::UpgradeDatabase(a) = &assignment.step.action
         && a.stays()
@@ -389,7 +389,7 @@ pub fn good(assignment: &Assignment) -> OutcomeResult {
         outputs.insert(StepValue::StayUnit.of(&a.database), "unit".to_owned());
     }
     if let Action::RestoreDatabase(a) = &assignment.step.action {
-        outputs.insert(StepValue::Judge.of(&a.database), BEFORE.to_owned());
+        outputs.insert(StepValue::SchemaFound.of(&a.database), BEFORE.to_owned());
         if assignment.inputs.contains_key(lockkeeper_core::rollout::other_writes::WATCH) {
             let (key, none) = lockkeeper_core::rollout::other_writes::OtherWrites::None.output(&a.database);
             outputs.insert(key.clone(), assignment.inputs.get(&key).cloned().unwrap_or(none));

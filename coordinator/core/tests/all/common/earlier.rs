@@ -1,11 +1,13 @@
 //! Cluster files as agents of earlier releases can store them.
 
-use lockkeeper_core::cluster::{ClusterSpec, OnFailure, WayBack};
+use lockkeeper_core::cluster::{BackupMethod, ClusterSpec, OnFailure};
 
 /// Without `auto` as a backup method, which a group of the first feature level refuses.
 pub fn with_dumps(mut spec: ClusterSpec) -> ClusterSpec {
-    for database in spec.databases.values_mut().filter(|database| database.way_back == WayBack::Auto) {
-        database.way_back = WayBack::Dump;
+    for database in
+        spec.databases.values_mut().filter(|database| database.backup_method == BackupMethod::Auto)
+    {
+        database.backup_method = BackupMethod::Dump;
     }
     spec
 }

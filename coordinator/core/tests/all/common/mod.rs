@@ -3,10 +3,10 @@
 pub mod drive;
 pub mod earlier;
 pub mod generate;
-pub mod night;
 pub mod oracle;
 pub mod play;
 pub mod recover;
+pub mod scenario;
 
 use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},

@@ -40,7 +40,7 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    pub fn judge(&mut self, before: &State, command: &Command, reply: &Reply, after: &State) {
+    pub fn verify(&mut self, before: &State, command: &Command, reply: &Reply, after: &State) {
         if let Reply::Rejected(_) = reply {
             let (mut a, mut b) = (before.clone(), after.clone());
             for state in [&mut a, &mut b] {
@@ -84,12 +84,14 @@ impl Oracle {
                     self.stopped.insert(a.member.clone());
                 }
                 if let (Action::CloseGrant(a), OutcomeResult::Done { outputs, .. }) = (&step.action, result) {
-                    let holder = self.running.remove(&a.database).map(|(holder, _)| holder);
-                    if holder.is_some() && outputs.contains_key(&StepValue::StayLogin.of(&a.database)) {
-                        (self.stayed, self.has_login) = (holder, true);
+                    let migrating_node =
+                        self.running.remove(&a.database).map(|(migrating_node, _)| migrating_node);
+                    if migrating_node.is_some() && outputs.contains_key(&StepValue::StayLogin.of(&a.database))
+                    {
+                        (self.stayed, self.has_login) = (migrating_node, true);
                     }
                     self.has_login &= !step.ends_stay;
-                    let left = outputs.get(&StepValue::Judge.of(&a.database)).cloned();
+                    let left = outputs.get(&StepValue::SchemaFound.of(&a.database)).cloned();
                     // A tool that reports success and leaves the schema as it was has not succeeded.
                     if left.as_deref() == Some(super::drive::BEFORE) {
                         self.upgrades_done.remove(&a.database);
@@ -99,7 +101,7 @@ impl Oracle {
                 if let (Action::RestoreDatabase(a), OutcomeResult::Done { outputs, .. }) =
                     (&step.action, result)
                 {
-                    let read = outputs.get(&StepValue::Judge.of(&a.database)).cloned();
+                    let read = outputs.get(&StepValue::SchemaFound.of(&a.database)).cloned();
                     if read.as_deref() == Some(super::drive::BEFORE) {
                         self.renewed.remove(&a.database);
                         self.back.insert(a.database.clone());
@@ -113,7 +115,10 @@ impl Oracle {
                 if *powered_off {
                     self.stopped.insert(member.clone());
                 }
-                assert!(self.running.values().all(|(holder, _)| holder != member), "a holder is left out");
+                assert!(
+                    self.running.values().all(|(migrating_node, _)| migrating_node != member),
+                    "a holder is left out"
+                );
                 self.excluded.insert(member.clone());
             }
             Command::Abort { .. } => {
@@ -142,7 +147,10 @@ impl Oracle {
                 (self.restoring, self.aborted) = (self.no_return, !self.no_return);
             }
             Command::AutoContinue { recourse: Recourse::Exclude(member), .. } => {
-                assert!(self.running.values().all(|(holder, _)| holder != member), "a holder is left out");
+                assert!(
+                    self.running.values().all(|(migrating_node, _)| migrating_node != member),
+                    "a holder is left out"
+                );
                 self.excluded.insert(member.clone());
             }
             Command::AutoContinue { recourse: Recourse::Reinstate, .. } => {
@@ -165,7 +173,7 @@ impl Oracle {
             }
             Command::Finish { .. } => {
                 let done = after.history.back().expect("finish moves it to the history");
-                assert!(done.owed.values().all(|o| !o.state.is_open()), "owed_settled");
+                assert!(done.temporary_changes.values().all(|o| !o.state.is_open()), "owed_settled");
                 assert!(
                     done.grants.values().all(|g| g.state == GrantState::Closed),
                     "an open grant at the end"
@@ -248,14 +256,18 @@ impl Oracle {
     fn between_grants(&self, old: &Rollout, step: &Step, member: &MemberName) {
         let kind = step.action.kind();
         let Target::Database(database) = &step.target else { panic!("no_silent_way_back: {kind}") };
-        let holder = self.renewed.get(database);
-        let holder = holder.unwrap_or_else(|| panic!("no_silent_way_back: {kind} that nobody asked for"));
-        assert!(holder != member || old.plan.targets.members.len() == 1, "the last holder puts the set back");
+        let migrating_node = self.renewed.get(database);
+        let migrating_node =
+            migrating_node.unwrap_or_else(|| panic!("no_silent_way_back: {kind} that nobody asked for"));
+        assert!(
+            migrating_node != member || old.plan.targets.members.len() == 1,
+            "the last holder puts the set back"
+        );
         assert!(!self.running.contains_key(database), "a set goes back while a grant is open");
         let phase = |step: &Step| &old.steps[&step.id].phase;
         for before in &old.plan.steps {
             let (kind, record) = (before.action.kind(), &old.steps[&before.id]);
-            if matches!(kind, ActionKind::StopService | ActionKind::ProveBackup | ActionKind::ShutDoor) {
+            if matches!(kind, ActionKind::StopService | ActionKind::ProveBackup | ActionKind::LockOut) {
                 assert!(settled(&record.phase), "{kind} before the set goes back");
             }
             if matches!(kind, ActionKind::StartService | ActionKind::Admit) {
@@ -290,8 +302,10 @@ impl Oracle {
             (Action::StageRelease(own), Action::StageRelease(_)) => !own.tree.is_empty(),
             // Beside another member's migration, which nobody can abort any more.
             (Action::SwitchRelease(own), Action::UpgradeDatabase(upgrade)) => {
-                let holder = self.running.get(&upgrade.database);
-                own.release.is_some() && self.no_return && holder.is_some_and(|(holder, _)| holder != member)
+                let migrating_node = self.running.get(&upgrade.database);
+                own.release.is_some()
+                    && self.no_return
+                    && migrating_node.is_some_and(|(migrating_node, _)| migrating_node != member)
             }
             (Action::SwitchRelease(own), Action::CloseGrant(_)) => own.release.is_some() && self.no_return,
             _ => false,
@@ -331,17 +345,18 @@ impl Oracle {
             Action::UpgradeDatabase(a) => {
                 self.no_return = true;
                 self.tried.insert(a.database.clone());
-                let (holder, token) = self.running.get(&a.database).expect("an upgrade needs a grant");
-                assert_eq!(holder, member, "only the holder upgrades");
+                let (migrating_node, token) =
+                    self.running.get(&a.database).expect("an upgrade needs a grant");
+                assert_eq!(migrating_node, member, "only the holder upgrades");
                 assert_eq!(
                     old.rollout_tokens(id, rollout),
                     Some(*token),
                     "the attempt carries the grant's token"
                 );
-                for needed in [ActionKind::ProveBackup, ActionKind::ShutDoor] {
+                for needed in [ActionKind::ProveBackup, ActionKind::LockOut] {
                     assert!(all_done(old, &|s| s.kind() == needed), "{needed} before the upgrade");
                 }
-                let mut admits = list.iter().filter(|s| s.action.kind() == ActionKind::AdmitHolder);
+                let mut admits = list.iter().filter(|s| s.action.kind() == ActionKind::AdmitMigration);
                 let is_in = |s: &Step| matches!(old.steps[&s.id].phase, StepPhase::Done { .. });
                 assert!(
                     admits.all(|s| s.target != step.target || is_in(s)),
@@ -364,7 +379,7 @@ impl Oracle {
                 assert!(checks.all(|phase| matches!(phase, StepPhase::Done { .. })), "proven_before_admit");
             }
             // Before the upgrade every release that runs fits the schema.
-            Action::OpenDoor(_) if self.no_return => {
+            Action::Unlock(_) if self.no_return => {
                 let mut left_out = self.excluded.difference(&self.stopped);
                 assert_eq!(left_out.next(), None, "a database is opened to a release that does not fit it");
             }
@@ -411,7 +426,7 @@ impl Oracle {
     /// it, and what is given up was accepted to the row.
     fn restores(&self, old: &Rollout, done: &dyn Fn(&Rollout, &dyn Fn(&Action) -> bool) -> bool) {
         for needed in
-            [ActionKind::Drain, ActionKind::StopService, ActionKind::ProveNoWriters, ActionKind::ShutDoor]
+            [ActionKind::Drain, ActionKind::StopService, ActionKind::ProveNoWriters, ActionKind::LockOut]
         {
             assert!(done(old, &|a| a.kind() == needed), "{needed} before the restore");
         }

@@ -93,7 +93,7 @@ pub fn moves() -> impl Strategy<Value = Vec<Move>> {
 pub struct Play {
     pub group: Group,
     oracle: Oracle,
-    judged: usize,
+    verified: usize,
     replayed: State,
 }
 
@@ -112,20 +112,20 @@ impl Play {
         plan.policy.on_upgrader_loss = policy;
         plan.hash = lockkeeper_core::plan::hash(&plan);
         group.approve_and_start(&plan);
-        (Self { group, oracle: Oracle::default(), judged: 0, replayed: State::default() }, plan)
+        (Self { group, oracle: Oracle::default(), verified: 0, replayed: State::default() }, plan)
     }
 
     /// Replays what was committed since the last call from its stored bytes, and judges each entry.
-    pub fn judge(&mut self) {
-        for (index, envelope) in &self.group.log[self.judged..] {
+    pub fn verify(&mut self) {
+        for (index, envelope) in &self.group.log[self.verified..] {
             let bytes = stored::encode_envelope(envelope).unwrap();
             let read = stored::decode_envelope(&bytes).unwrap();
             assert_eq!(&read, envelope, "stored bytes read back");
             let before = self.replayed.clone();
             let reply = apply(&mut self.replayed, *index, &read);
-            self.oracle.judge(&before, &read.command, &reply, &self.replayed);
+            self.oracle.verify(&before, &read.command, &reply, &self.replayed);
         }
-        self.judged = self.group.log.len();
+        self.verified = self.group.log.len();
         assert_eq!(self.replayed.digest(), self.group.state.digest(), "same_log_same_state");
     }
 
@@ -158,7 +158,7 @@ impl Play {
             Move::IntentOnly(n) => {
                 if let Some(a) = pick(n, g) {
                     let captured = original(&a.step.action).to_owned();
-                    g.commit(None, Command::OwedIntent { attempt: a.attempt, captured });
+                    g.commit(None, Command::RecordChange { attempt: a.attempt, captured });
                 }
             }
             Move::Repeat(n) => {
@@ -231,10 +231,10 @@ impl Play {
     pub fn play_out(&mut self, schedule: &[Move]) -> &'static str {
         for step in schedule {
             self.make(step);
-            self.judge();
+            self.verify();
         }
         let end = self.settle();
-        self.judge();
+        self.verify();
         end
     }
 

@@ -97,7 +97,7 @@ impl Manager {
             self.failure(HostCode::BalancerUnreachable, &tls::root_cause(&error.without_url()))
         };
         let mut response = request.send().await.map_err(silent)?;
-        self.judge(response.status(), form.is_some())?;
+        self.check_status(response.status(), form.is_some())?;
         let date = response
             .headers()
             .get(header::DATE)
@@ -138,7 +138,7 @@ impl Manager {
         Ok((client.map_err(|error| failed(error.to_string()))?, password))
     }
 
-    fn judge(&self, status: StatusCode, posted: bool) -> Result<(), Failure> {
+    fn check_status(&self, status: StatusCode, posted: bool) -> Result<(), Failure> {
         let (code, advice) = match status {
             StatusCode::OK => return Ok(()),
             StatusCode::UNAUTHORIZED => (HostCode::BalancerRefused, "check `login`"),

@@ -6,7 +6,7 @@
 mod manager;
 mod page;
 
-use super::{Admin, Balancer, Checked, Entries, Reading, all_servers, verdict};
+use super::{Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers, verdict};
 use crate::HostCode;
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Failure, Postcheck, Work};
@@ -105,17 +105,17 @@ const fn flags(admin: Admin) -> &'static [(&'static str, &'static str)] {
 
 #[async_trait]
 impl Balancer for Apache {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         Ok(self.worker(&self.manager.pools(None).await?, server)?.reading.clone())
     }
 
-    async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         let pools = self.manager.pools(None).await?;
         servers.iter().map(|server| Ok(self.worker(&pools, server)?.reading.clone())).collect()
     }
 
     /// Apache answers 200 to a change that it ignores, so only the read-back counts. A reload between two requests causes that once.
-    async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         let name = self.worker(&self.manager.pools(None).await?, server)?.name.clone();
         let mut tries = 3;
         loop {
@@ -151,7 +151,7 @@ impl Balancer for Apache {
         Ok(verdict(reading.admin == Admin::Maint, format!("{}: {reading}", self.name_of(&at.server))))
     }
 
-    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<Checked, Failure> {
+    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<BalancerCheck, Failure> {
         self.verify_setup(spec).await?;
         let html = self.manager.html().await?;
         // A form without any setting shows that this host may post.
@@ -186,7 +186,7 @@ impl Balancer for Apache {
             )
         }));
         let readings = workers.into_iter().map(|worker| worker.reading.clone()).collect();
-        Ok(Checked { readings, warnings, ..Checked::default() })
+        Ok(BalancerCheck { readings, warnings, ..BalancerCheck::default() })
     }
 
     async fn verify_setup(&self, spec: &BalancerSpec) -> Result<(), Failure> {

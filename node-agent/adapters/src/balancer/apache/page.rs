@@ -1,6 +1,6 @@
 //! Reading the balancer-manager's XML and HTML, as `balancer_display_page` of `mod_proxy_balancer.c` writes them.
 
-use crate::balancer::{Admin, Reading};
+use crate::balancer::{Admin, ServerReading};
 use jiff::fmt::rfc2822::DateTimeParser;
 use roxmltree::{Document, Node};
 
@@ -34,7 +34,7 @@ pub(super) struct Worker {
     pub name: String,
     /// Host and port.
     pub endpoint: (String, u16),
-    pub reading: Reading,
+    pub reading: ServerReading,
 }
 
 impl Worker {
@@ -93,12 +93,12 @@ fn worker(node: Node<'_, '_>, date: &str) -> Result<Worker, String> {
         .is_some_and(|(then, now)| now - then > field(node, "retry").unwrap_or(RETRY));
     let up = has("Ok") || (has("Err") && is_due && admin != Admin::Maint && !has("HcFl"));
     let (host, spare): (String, _) = (field(node, "hostname")?, has("Stby") || has("Spar"));
-    let reading = Reading {
+    let reading = ServerReading {
         status,
         spare,
         address: host.clone(),
         total: Some(field(node, "elected")?),
-        ..Reading::plain(admin, up, field(node, "busy")?)
+        ..ServerReading::plain(admin, up, field(node, "busy")?)
     };
     Ok(Worker { name: field(node, "name")?, endpoint: (host, field(node, "port")?), reading })
 }

@@ -14,7 +14,7 @@
 use super::Haproxy;
 use crate::{
     balancer::{
-        Admin, Away, Reading,
+        Admin, Away, ServerReading,
         drain::{Watch, insist, is_silence},
     },
     code::HostCode,
@@ -26,7 +26,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(20);
 
 /// Makes a server ready once HAProxy's own check has reached it. If the caller drops the future, the server stays in drain.
-pub(super) async fn ready(balancer: &Haproxy, server: &str) -> Result<Reading, Failure> {
+pub(super) async fn ready(balancer: &Haproxy, server: &str) -> Result<ServerReading, Failure> {
     let mut watch = Watch::begin();
     let reading = insist(balancer, server, None, &mut watch).await?;
     if reading.admin == Admin::Ready {
@@ -61,9 +61,9 @@ struct Seen {
 async fn nearer(
     balancer: &Haproxy,
     server: &str,
-    reading: Reading,
+    reading: ServerReading,
     seen: &mut Seen,
-) -> Result<Option<Reading>, Failure> {
+) -> Result<Option<ServerReading>, Failure> {
     match reading.admin {
         // A reload put it back, or somebody did.
         Admin::Ready => return Ok(Some(reading)),

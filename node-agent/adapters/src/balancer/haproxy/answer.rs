@@ -1,6 +1,6 @@
 //! Reading HAProxy's tables by the names of their columns. Knows no sockets.
 
-use crate::balancer::{Admin, Away, Health, Reading, first_line};
+use crate::balancer::{Admin, Away, CheckCounter, ServerReading, first_line};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The bits of `srv_admin_state` that somebody set: maintenance and drain. HAProxy derives the others and takes them back by
@@ -144,7 +144,12 @@ impl<'a> Backend<'a> {
     }
 
     /// Puts this table and those of `show stat` and `show servers conn` together, for each of `servers`.
-    pub fn readings(&self, servers: &[&str], stat: &str, conn: &str) -> Result<Vec<Reading>, AnswerError> {
+    pub fn readings(
+        &self,
+        servers: &[&str],
+        stat: &str,
+        conn: &str,
+    ) -> Result<Vec<ServerReading>, AnswerError> {
         let stat = index(rows("show stat", stat, ',')?, |row| {
             (row.text("pxname") == self.name).then(|| row.text("svname"))
         });
@@ -213,7 +218,7 @@ pub fn tracking(stat: &str) -> BTreeSet<String> {
         .collect()
 }
 
-fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<Reading, AnswerError> {
+fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<ServerReading, AnswerError> {
     let admin_bits: u32 = state.number("srv_admin_state")?;
     let admin = set_by(admin_bits);
     let away = match admin_bits {
@@ -225,7 +230,7 @@ fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<Reading, A
     let up = OP_UP.contains(&state.number("srv_op_state")?);
     let status = stat.text("status").to_owned();
     let health = match (stat.number("check_health"), stat.number("check_rise"), stat.number("check_fall")) {
-        (Ok(points), Ok(rise), Ok(fall)) => Some(Health { points, rise, fall }),
+        (Ok(points), Ok(rise), Ok(fall)) => Some(CheckCounter { points, rise, fall }),
         (_, _, _) => None,
     };
     // Current, queued, and as the connection table counts: a request may show in one a moment before the other.
@@ -241,7 +246,7 @@ fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<Reading, A
     let named = |column| Some(state.text(column)).filter(|text| !matches!(*text, "" | "-"));
     let record = named("srvrecord").and(named("srv_fqdn")).map(str::to_owned);
     let sessions = (current + queued).max(used);
-    Ok(Reading {
+    Ok(ServerReading {
         admin,
         admin_bits,
         away,
@@ -322,7 +327,7 @@ mod tests {
         state: &str,
         stat: &str,
         conn: &str,
-    ) -> Result<Reading, AnswerError> {
+    ) -> Result<ServerReading, AnswerError> {
         Ok(Backend::read(backend, state)?.readings(&[server], stat, conn)?.remove(0))
     }
 

@@ -11,7 +11,7 @@ mod master;
 pub(super) mod running;
 mod steps;
 
-use super::{Admin, Reading, first_line};
+use super::{Admin, ServerReading, first_line};
 use crate::code::HostCode;
 use answer::{AnswerError, Backend};
 use lockkeeper_agent::host::Failure;
@@ -103,13 +103,13 @@ impl Haproxy {
     }
 
     /// What the balancer says of a server now.
-    pub async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    pub async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         let reading = self.read_all(&[server]).await?.pop();
         reading.ok_or_else(|| self.not_read(&AnswerError::NoServer(server.to_owned())))
     }
 
     /// The same of several, in their order, by three questions for all of them.
-    pub async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    pub async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         servers.iter().try_for_each(|server| checked(server).map(drop))?;
         let Some(first) = servers.first() else { return Ok(Vec::new()) };
         let not_read = |error| self.not_read(&error);
@@ -256,7 +256,7 @@ impl Haproxy {
     }
 
     /// Sets a server's state and reads it back.
-    pub async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
+    pub async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         self.command(&format!("set server {} state {admin}", self.target(server).await?)).await?;
         let reading = self.read(server).await?;
         if reading.admin == admin {
@@ -274,7 +274,7 @@ impl Haproxy {
     }
 
     /// Lets users to a server that its checks have reached, without waiting for as many of them as bring one up that had failed.
-    pub async fn let_in(&self, server: &str) -> Result<Reading, Failure> {
+    pub async fn let_in(&self, server: &str) -> Result<ServerReading, Failure> {
         let name = self.target(server).await?;
         self.command(&format!("set server {name} health up")).await?;
         self.set(server, Admin::Ready).await

@@ -2,7 +2,7 @@
 
 use super::{Haproxy, Socket};
 use crate::balancer::{
-    Admin, Balancer, Checked, Entries, Reading, admit::restore, all_servers, hold, verdict,
+    Admin, Balancer, BalancerCheck, Entries, ServerReading, admit::restore, all_servers, hold, verdict,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Failure, Postcheck, Work};
@@ -15,11 +15,11 @@ use std::time::Duration;
 
 #[async_trait]
 impl Balancer for Haproxy {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         Self::read(self, server).await
     }
 
-    async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         Self::read_all(self, servers).await
     }
 
@@ -27,7 +27,7 @@ impl Balancer for Haproxy {
         self.told(servers).await
     }
 
-    async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         Self::set(self, server, admin).await
     }
 
@@ -61,15 +61,15 @@ impl Balancer for Haproxy {
         Ok(verdict(reading.is_out(), evidence))
     }
 
-    async fn admit(&self, server: &str, captured: Admin) -> Result<Reading, Failure> {
+    async fn admit(&self, server: &str, captured: Admin) -> Result<ServerReading, Failure> {
         match captured {
             Admin::Ready => super::admit::ready(self, server).await,
             Admin::Drain | Admin::Maint => restore(self, server, captured).await,
         }
     }
 
-    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<Checked, Failure> {
-        let mut checked = Checked::default();
+    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<BalancerCheck, Failure> {
+        let mut checked = BalancerCheck::default();
         if let Some(hold) = spec.hold {
             let (verified, warnings) = hold::setup::check(self, spec, hold).await?;
             hold::Saved::of(self, spec).await?;

@@ -21,7 +21,7 @@ use std::{
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct HealthFileEntry {
     /// The agent's version; a responder makes way when it changes.
     pub build: String,
     /// The version of the cluster file that the settings come from.
@@ -51,7 +51,7 @@ pub struct Entry {
     pub drained: bool,
 }
 
-impl Entry {
+impl HealthFileEntry {
     /// None if there is no such file.
     pub fn load(path: &Path) -> Result<Option<Self>, Failure> {
         Ok(read_json(path)?)
@@ -86,10 +86,10 @@ pub fn update(data: &Path, state: &State, me: &MemberName, build: &str) -> Resul
         let path = path(data, name);
         unused.retain(|other| *other != path);
         // A damaged file is made anew from the log.
-        let old = Entry::load(&path).ok().flatten().unwrap_or_default();
+        let old = HealthFileEntry::load(&path).ok().flatten().unwrap_or_default();
         let newer = latest_order(state, name, me).filter(|(token, _)| *token > old.order);
         let (order, drained) = newer.unwrap_or((old.order, old.drained));
-        let new = Entry {
+        let new = HealthFileEntry {
             build: build.to_owned(),
             config: config.version,
             server: server.clone(),
@@ -108,7 +108,7 @@ pub fn update(data: &Path, state: &State, me: &MemberName, build: &str) -> Resul
         }
     }
     for path in unused {
-        if read_optional::<Entry>(&path)?.is_some_and(|entry| entry.config < config.version) {
+        if read_optional::<HealthFileEntry>(&path)?.is_some_and(|entry| entry.config < config.version) {
             fs::remove_file(&path).map_err(|error| failed(&path, &error))?;
         }
     }
@@ -126,7 +126,7 @@ pub(super) fn claim(path: &Path) -> Result<Option<File>, Failure> {
 pub fn start_responders(data: &Path, program: &Path) -> Result<(), Failure> {
     for path in all(data) {
         let is_free = claim(&path)?.is_some();
-        if is_free && Entry::load(&path)?.is_some() {
+        if is_free && HealthFileEntry::load(&path)?.is_some() {
             let arguments = ["health".as_ref(), "serve".as_ref(), path.as_os_str()];
             background::start(program, &arguments, &path.with_extension("log"))
                 .map_err(|error| failed(program, &error))?;

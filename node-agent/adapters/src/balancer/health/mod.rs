@@ -1,14 +1,14 @@
 //! Any balancer with health checks, through a URL on each member.
 //!
 //! The member's agent writes what the log orders into a [`file`]. A [`responder`], which outlives the agent, answers checks from that
-//! file and observes what the balancer makes of them. The executor of a step only reads its [`Report`].
+//! file and observes what the balancer makes of them. The executor of a step only reads its [`ResponderReport`].
 
 mod checkers;
 pub mod file;
 pub mod responder;
 mod steps;
 
-use super::{Admin, Reading, members};
+use super::{Admin, ServerReading, members};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// What a responder says at `/state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
+pub struct ResponderReport {
     /// The application's address, as in `servers`.
     pub server: String,
     /// Whether the member is drained.
@@ -37,9 +37,9 @@ pub struct Report {
     pub quiet: bool,
 }
 
-impl Report {
+impl ResponderReport {
     /// In the terms of other balancers.
-    pub fn reading(&self) -> Reading {
+    pub fn reading(&self) -> ServerReading {
         let admin = if self.drained { Admin::Maint } else { Admin::Ready };
         let status = match (self.checkers.join(", "), self.noticed_for) {
             (nobody, _) if nobody.is_empty() => "no balancer checks the health URL".to_owned(),
@@ -51,7 +51,7 @@ impl Report {
             (who, Some(_)) => format!("noticed by {who}"),
         };
         let up = self.passing && self.noticed_for.is_some();
-        Reading { status, ..Reading::plain(admin, up, self.connections.unwrap_or_default()) }
+        ServerReading { status, ..ServerReading::plain(admin, up, self.connections.unwrap_or_default()) }
     }
 }
 
@@ -69,9 +69,9 @@ impl HealthUrls {
     }
 
     /// Asks the responder of a server.
-    pub async fn report(self, server: &str) -> Result<Report, Failure> {
+    pub async fn report(self, server: &str) -> Result<ResponderReport, Failure> {
         let url = self.url(server, "state");
-        let report = members::report::<Report>(&url, Duration::from_secs(4))
+        let report = members::report::<ResponderReport>(&url, Duration::from_secs(4))
             .await?
             .filter(|report| report.server == server);
         report.ok_or_else(|| {
@@ -80,7 +80,7 @@ impl HealthUrls {
     }
 
     /// The same of several at once, in their order.
-    pub async fn reports(self, servers: &[&str]) -> Vec<Result<Report, Failure>> {
+    pub async fn reports(self, servers: &[&str]) -> Vec<Result<ResponderReport, Failure>> {
         futures::future::join_all(servers.iter().map(|server| self.report(server))).await
     }
 }

@@ -1,9 +1,9 @@
 //! The process behind a health URL. `/health` is for balancers, `/state` for executors and people; neither changes the member's state.
 
 use super::{
-    Report,
+    ResponderReport,
     checkers::Checkers,
-    file::{self, Entry},
+    file::{self, HealthFileEntry},
 };
 use crate::{
     HostCode,
@@ -34,7 +34,7 @@ const CHECK_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 struct Seen {
-    entry: Entry,
+    entry: HealthFileEntry,
     checkers: Checkers,
     problem: Option<String>,
     /// Whether the application's sockets are in another network namespace, as behind a container's published port.
@@ -52,7 +52,9 @@ fn lock(shared: &Shared) -> MutexGuard<'_, Seen> {
 
 /// Answers until the file is removed or needs another responder. Returns at once if one runs already.
 pub async fn serve(path: &Path) -> Result<(), Failure> {
-    let (Some(first), Some(_held)) = (Entry::load(path)?, file::claim(path)?) else { return Ok(()) };
+    let (Some(first), Some(_held)) = (HealthFileEntry::load(path)?, file::claim(path)?) else {
+        return Ok(());
+    };
     let failed =
         |error| HostCode::HealthUrl.failure(format!("cannot listen on port {}: {error}", first.port));
     let ip = first.server.parse::<SocketAddr>().ok().map(|server| server.ip());
@@ -63,7 +65,7 @@ pub async fn serve(path: &Path) -> Result<(), Failure> {
     let follow = async {
         loop {
             tokio::time::sleep(READ_EVERY).await;
-            match Entry::load(path) {
+            match HealthFileEntry::load(path) {
                 Ok(Some(entry))
                     if (&entry.build, &entry.server, entry.port)
                         == (&first.build, &first.server, first.port) =>
@@ -87,7 +89,7 @@ pub async fn serve(path: &Path) -> Result<(), Failure> {
 }
 
 /// The application's own check.
-async fn check(entry: &Entry) -> Result<(), String> {
+async fn check(entry: &HealthFileEntry) -> Result<(), String> {
     if entry.path.is_empty() {
         return sockets::connect(&entry.server)
             .await
@@ -95,11 +97,11 @@ async fn check(entry: &Entry) -> Result<(), String> {
             .ok_or_else(|| "it accepts no connection".to_owned());
     }
     let url = format!("{}://{}{}", if entry.https { "https" } else { "http" }, entry.server, entry.path);
-    let ask = http::Ask {
+    let ask = http::HttpRequest {
         status_only: true,
         ca: entry.ca.as_deref(),
         server_name: entry.server_name.as_deref(),
-        ..http::Ask::default()
+        ..http::HttpRequest::default()
     };
     let status = members::get(&url, CHECK_LIMIT, ask).await?.status;
     if status.is_success() || status.is_redirection() { Ok(()) } else { Err(format!("it answers {status}")) }
@@ -132,7 +134,7 @@ async fn is_hidden(server: &str) -> Option<bool> {
     Some(!sockets::all().ok()?.iter().any(|socket| (socket.local, socket.remote) == ends))
 }
 
-async fn state(State(shared): State<Shared>) -> Json<Report> {
+async fn state(State(shared): State<Shared>) -> Json<ResponderReport> {
     let (entry, hidden) = {
         let seen = lock(&shared);
         (seen.entry.clone(), seen.hidden)
@@ -159,7 +161,7 @@ async fn state(State(shared): State<Shared>) -> Json<Report> {
         seen.arrival = now;
     }
     (seen.peers, seen.hidden) = (peers, hidden);
-    Json(Report {
+    Json(ResponderReport {
         server: entry.server,
         drained: seen.entry.drained,
         passing: seen.checkers.passing,

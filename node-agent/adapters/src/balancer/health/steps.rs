@@ -1,10 +1,10 @@
 //! Health URLs as a [`Balancer`]. The member's own agent makes the change, so the executor's part is to wait for the evidence.
 
-use super::{HealthUrls, Report};
+use super::{HealthUrls, ResponderReport};
 use crate::{
     HostCode,
     balancer::{
-        Admin, Balancer, Checked, Entries, Reading, all_servers,
+        Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers,
         members::{self, is_gone},
         verdict,
     },
@@ -17,11 +17,11 @@ use std::time::Duration;
 
 #[async_trait]
 impl Balancer for HealthUrls {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         Ok(self.report(server).await?.reading())
     }
 
-    async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         Ok(members::or_down(self.readings(servers).await))
     }
 
@@ -29,7 +29,7 @@ impl Balancer for HealthUrls {
         members::states(self.readings(servers).await)
     }
 
-    async fn set(&self, server: &str, _: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, _: Admin) -> Result<ServerReading, Failure> {
         Err(members::only_its_agent(server))
     }
 
@@ -93,9 +93,9 @@ impl Balancer for HealthUrls {
     }
 
     /// Every URL must answer and be checked.
-    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<Checked, Failure> {
+    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<BalancerCheck, Failure> {
         let servers = all_servers(spec);
-        let is_checked = |report: &Result<Report, Failure>| {
+        let is_checked = |report: &Result<ResponderReport, Failure>| {
             report.as_ref().is_ok_and(|report| !report.checkers.is_empty())
         };
         // A responder that has just started needs two checks to know its balancer.
@@ -107,7 +107,7 @@ impl Balancer for HealthUrls {
         }
         let mut warnings = Vec::new();
         for report in reports {
-            let Report { server, checkers, connections, drained, passing, problem, .. } = report?;
+            let ResponderReport { server, checkers, connections, drained, passing, problem, .. } = report?;
             if checkers.is_empty() {
                 return Err(self.unchecked(&server));
             }
@@ -121,7 +121,7 @@ impl Balancer for HealthUrls {
                 warnings.push(format!("{server} fails the check of its health URL, and gets no users{why}"));
             }
         }
-        Ok(Checked { warnings, ..Checked::default() })
+        Ok(BalancerCheck { warnings, ..BalancerCheck::default() })
     }
 
     fn read_by_hand(&self, server: &str) -> String {
@@ -135,7 +135,7 @@ impl Balancer for HealthUrls {
 }
 
 impl HealthUrls {
-    async fn readings(self, servers: &[&str]) -> Vec<Result<Reading, Failure>> {
+    async fn readings(self, servers: &[&str]) -> Vec<Result<ServerReading, Failure>> {
         self.reports(servers).await.into_iter().map(|report| Ok(report?.reading())).collect()
     }
 

@@ -2,7 +2,7 @@
 
 use super::streams::Streams;
 use crate::balancer::{
-    Admin, Balancer, Haproxy, Reading,
+    Admin, Balancer, Haproxy, ServerReading,
     drain::{self, Drained, Watch},
 };
 use lockkeeper_agent::host::Failure;
@@ -57,7 +57,12 @@ impl OpenRequests<'_> {
         loop {
             sleep(LOOK_EVERY).await;
             self.watch.check()?;
-            if self.balancer.read_all(&servers).await.is_ok_and(|all| !all.iter().any(Reading::is_trusted)) {
+            if self
+                .balancer
+                .read_all(&servers)
+                .await
+                .is_ok_and(|all| !all.iter().any(ServerReading::is_trusted))
+            {
                 return Ok(());
             }
         }

@@ -10,7 +10,7 @@ mod streams;
 
 pub use drain::drain;
 
-use super::{Admin, Haproxy, Reading, haproxy::answer::Stat};
+use super::{Admin, Haproxy, ServerReading, haproxy::answer::Stat};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::spec::{BalancerSpec, Hold, pace::Pace};
@@ -149,7 +149,7 @@ pub async fn pace(haproxy: &Haproxy, server: &str, hold: Hold) -> Result<(), Fai
 /// HAProxy's checks wait behind the released requests, and can time out. So the hold lasts until a member passes them again.
 pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(), Failure> {
     let members = Vec::from_iter(saved.limits.iter().map(|(server, _)| server.as_str()));
-    let is_served = haproxy.read_all(&members).await?.iter().any(Reading::is_trusted);
+    let is_served = haproxy.read_all(&members).await?.iter().any(ServerReading::is_trusted);
     if !is_served {
         haproxy.set(Hold::SERVER, Admin::Maint).await?;
     }
@@ -167,7 +167,7 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
         let paced: Vec<_> =
             saved.limits.iter().filter(|(server, own)| stat.count(server, "slim") != *own).collect();
         let mut is_over = all_placed && (queued == 0 || paced.is_empty());
-        if is_over && is_served && !haproxy.read_all(&members).await?.iter().any(Reading::serves) {
+        if is_over && is_served && !haproxy.read_all(&members).await?.iter().any(ServerReading::serves) {
             last_held = Instant::now();
             is_over = failing_since.get_or_insert(last_held).elapsed() >= RECOVERY;
         }

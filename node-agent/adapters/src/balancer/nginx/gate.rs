@@ -13,7 +13,7 @@ use lockkeeper_core::{
     rollout::hold::HoldFigures,
     spec::{Hold, pace::Pace},
 };
-use lockkeeper_setup::nginx::{Server, edit, servers, with_port};
+use lockkeeper_setup::nginx::{UpstreamServer, edit, servers, with_port};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -56,7 +56,7 @@ pub(super) struct Orders {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub id: String,
-    pub process: proc::Identity,
+    pub process: proc::ProcessIdentity,
     pub port: u16,
     pub waiting: u64,
     pub figures: HoldFigures,
@@ -69,7 +69,7 @@ pub(super) fn report_file(orders: &Path) -> PathBuf {
 struct State {
     orders: Orders,
     report: Report,
-    servers: Vec<Server>,
+    servers: Vec<UpstreamServer>,
     /// When the first request of this round began to wait.
     since: Option<Instant>,
     turn: usize,

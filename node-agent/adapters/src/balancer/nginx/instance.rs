@@ -46,7 +46,7 @@ impl Instance {
         }
         let command = if command.is_empty() { vec!["nginx".to_owned()] } else { command.to_vec() };
         let build = direct::run(&job(&command, &["-V"])).await?;
-        build.judge("nginx -V", &[])?;
+        build.check_exit("nginx -V", &[])?;
         let built = |option: &str| build.stderr.split_whitespace().find_map(|word| word.strip_prefix(option));
         let given = |flag: &str| command.iter().skip_while(|word| *word != flag).nth(1).map(String::as_str);
         let prefix = Path::new(given("-p").or(built("--prefix=")).unwrap_or("/usr/local/nginx"));

@@ -12,7 +12,7 @@ mod setup;
 mod steps;
 
 use super::{
-    Admin, Reading, files,
+    Admin, ServerReading, files,
     sockets::{self, Socket},
 };
 use crate::{
@@ -105,7 +105,7 @@ impl Nginx {
     }
 
     /// A server's state and connections. nginx has no checks, so `up` means that the server accepts a connection from this host.
-    pub async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    pub async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         let instance = self.instance().await?;
         let workers = instance.workers()?;
         let (written, loaded) = self.texts(instance, &workers)?;
@@ -114,10 +114,10 @@ impl Nginx {
         let up = in_effect && admin == Admin::Ready && Self::reaches(server).await;
         let open = connections(&workers, server).await?.len() as u64;
         let status = if in_effect { "" } else { "nginx has not been reloaded since the change" };
-        Ok(Reading {
+        Ok(ServerReading {
             status: status.to_owned(),
             address: endpoint(server).0.to_owned(),
-            ..Reading::plain(admin, up, open.max(u64::from(!in_effect)))
+            ..ServerReading::plain(admin, up, open.max(u64::from(!in_effect)))
         })
     }
 
@@ -151,7 +151,7 @@ impl Nginx {
             let filter: Vec<String> =
                 batch.iter().map(|s| format!("( src {} and dst {} )", s.local, s.remote)).collect();
             let argv = ["ss", "-K", "-tn", &filter.join(" or ")].map(str::to_owned);
-            direct::run(&Job::look(argv.into(), Millis::from_secs(5))).await?.judge("ss -K", &[])?;
+            direct::run(&Job::look(argv.into(), Millis::from_secs(5))).await?.check_exit("ss -K", &[])?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use super::Nginx;
 use crate::{
     HostCode,
     balancer::{
-        Admin, Balancer, Checked, Entries, Reading, all_servers,
+        Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers,
         drain::{Watch, insist},
         program::command_line,
     },
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 #[async_trait]
 impl Balancer for Nginx {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         Self::read(self, server).await
     }
 
@@ -28,7 +28,7 @@ impl Balancer for Nginx {
         Ok(self.told(servers).await?.into_iter().map(Some).collect())
     }
 
-    async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         Self::set(self, server, admin).await?;
         self.read(server).await
     }
@@ -69,12 +69,12 @@ impl Balancer for Nginx {
     }
 
     /// Also if its file says so already: nginx may not have loaded it.
-    async fn admit(&self, server: &str, captured: Admin) -> Result<Reading, Failure> {
+    async fn admit(&self, server: &str, captured: Admin) -> Result<ServerReading, Failure> {
         insist(self, server, None, &mut Watch::begin()).await?;
         Balancer::set(self, server, captured).await
     }
 
-    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<Checked, Failure> {
+    async fn check(&self, spec: &BalancerSpec, all: &Entries) -> Result<BalancerCheck, Failure> {
         let managed = all.values().filter_map(|spec| match &spec.kind {
             BalancerKind::Nginx { upstream, .. } => Some(upstream.as_str()),
             _ => None,
@@ -97,7 +97,7 @@ impl Balancer for Nginx {
                 warnings.push(format!("{name} accepts no connection from nginx's host"));
             }
         }
-        Ok(Checked { readings, warnings, ..Checked::default() })
+        Ok(BalancerCheck { readings, warnings, ..BalancerCheck::default() })
     }
 
     async fn verify_setup(&self, spec: &BalancerSpec) -> Result<(), Failure> {

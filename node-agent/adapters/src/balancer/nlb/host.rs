@@ -38,7 +38,7 @@ pub type Order = Option<(Token, bool)>;
 
 /// What one host needs to know.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct NlbSettings {
     /// The cluster's address.
     pub cluster: String,
     /// This host, as in `servers`.
@@ -55,7 +55,7 @@ pub struct Settings {
 
 /// This member in all its NLB clusters. Dropping it ends their tasks.
 #[derive(Debug, Default)]
-pub struct Hosts(BTreeMap<BalancerName, (Settings, watch::Sender<Order>, JoinSet<()>)>);
+pub struct Hosts(BTreeMap<BalancerName, (NlbSettings, watch::Sender<Order>, JoinSet<()>)>);
 
 impl Hosts {
     /// Follows the cluster file and the rollout.
@@ -66,7 +66,7 @@ impl Hosts {
             else {
                 continue;
             };
-            let settings = Settings {
+            let settings = NlbSettings {
                 cluster: address.clone(),
                 server: server.clone(),
                 port: *port,
@@ -97,13 +97,13 @@ struct Seen {
 }
 
 struct Host {
-    settings: Settings,
+    settings: NlbSettings,
     /// Locked during a reading, but not while a method runs: a report waits for one start of PowerShell at most.
     seen: Mutex<Seen>,
 }
 
 /// Runs until the sender of `orders` is dropped.
-pub async fn run(settings: Settings, orders: watch::Receiver<Order>) {
+pub async fn run(settings: NlbSettings, orders: watch::Receiver<Order>) {
     let host = Arc::new(Host { settings, seen: Mutex::default() });
     tokio::select! {
         () = serve(host.clone()) => {}

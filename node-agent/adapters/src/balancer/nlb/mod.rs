@@ -5,7 +5,7 @@ pub mod host;
 mod wmi;
 
 use super::{
-    Admin, Balancer, Checked, Entries, Reading, all_servers,
+    Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers,
     members::{self, is_gone},
     verdict,
 };
@@ -52,13 +52,13 @@ impl Nlb {
         Ok((report.node.clone().map_err(|problem| problem.failure(server))?, report))
     }
 
-    async fn readings(&self, servers: &[&str]) -> Vec<Result<Reading, Failure>> {
+    async fn readings(&self, servers: &[&str]) -> Vec<Result<ServerReading, Failure>> {
         join_all(servers.iter().map(|server| self.read(server))).await
     }
 }
 
 /// NLB does not say how many connections a host has, so 1 stands for any.
-fn reading(node: &Node, report: &Report) -> Reading {
+fn reading(node: &Node, report: &Report) -> ServerReading {
     let (admin, up, sessions, word) = match node.status {
         Status::Converged => (Admin::Ready, true, 1, "converged"),
         Status::Converging => (Admin::Ready, false, 1, "converging"),
@@ -67,16 +67,16 @@ fn reading(node: &Node, report: &Report) -> Reading {
         Status::Suspended => (Admin::Maint, false, 0, "suspended by somebody, who must resume and start it"),
     };
     let status = report.refused.as_ref().map_or_else(|| word.to_owned(), |why| format!("{word}; {why}"));
-    Reading { status, ..Reading::plain(admin, up, sessions) }
+    ServerReading { status, ..ServerReading::plain(admin, up, sessions) }
 }
 
 #[async_trait]
 impl Balancer for Nlb {
-    async fn read(&self, server: &str) -> Result<Reading, Failure> {
+    async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         self.report(server).await.map(|(node, report)| reading(&node, &report))
     }
 
-    async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+    async fn read_all(&self, servers: &[&str]) -> Result<Vec<ServerReading>, Failure> {
         Ok(members::or_down(self.readings(servers).await))
     }
 
@@ -84,7 +84,7 @@ impl Balancer for Nlb {
         members::states(self.readings(servers).await)
     }
 
-    async fn set(&self, server: &str, _: Admin) -> Result<Reading, Failure> {
+    async fn set(&self, server: &str, _: Admin) -> Result<ServerReading, Failure> {
         Err(members::only_its_agent(server))
     }
 
@@ -120,7 +120,7 @@ impl Balancer for Nlb {
         Ok(verdict(reading.is_out(), evidence))
     }
 
-    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<Checked, Failure> {
+    async fn check(&self, spec: &BalancerSpec, _: &Entries) -> Result<BalancerCheck, Failure> {
         let servers = all_servers(spec);
         let mut warnings = Vec::new();
         for (server, report) in
@@ -138,7 +138,7 @@ impl Balancer for Nlb {
                     .push(format!("{server} has not converged; if that lasts, the hosts' port rules differ"));
             }
         }
-        Ok(Checked { warnings, ..Checked::default() })
+        Ok(BalancerCheck { warnings, ..BalancerCheck::default() })
     }
 
     fn read_by_hand(&self, server: &str) -> String {

@@ -21,12 +21,12 @@ use lockkeeper_core::{
 /// What is captured of nginx, which has a gate only during a rollout.
 const NO_GATE: &str = "no gate";
 
-pub(super) enum Holder {
+pub(super) enum HoldingBalancer {
     Haproxy(Haproxy),
     Nginx(Nginx),
 }
 
-impl Holder {
+impl HoldingBalancer {
     pub(super) fn of(spec: &BalancerSpec) -> Result<(Self, Hold), Failure> {
         let balancer = open(&spec.kind)?;
         match (balancer.as_kind::<Haproxy>(), balancer.as_kind::<Nginx>(), spec.hold) {
@@ -51,7 +51,7 @@ pub(crate) async fn look_on(
     server: &MaintenanceServer,
     spec: &BalancerSpec,
 ) -> Result<Precheck, Failure> {
-    let (Holder::Haproxy(haproxy), hold) = Holder::of(spec)? else {
+    let (HoldingBalancer::Haproxy(haproxy), hold) = HoldingBalancer::of(spec)? else {
         return Ok(Precheck::Ready { captured: NO_GATE.to_owned() });
     };
     match hold::setup::check(&haproxy, spec, hold).await {
@@ -86,20 +86,20 @@ pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<
 
 impl Steps {
     pub(crate) async fn hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<String, Failure> {
-        match Holder::of(spec)? {
-            (Holder::Nginx(nginx), hold) => {
+        match HoldingBalancer::of(spec)? {
+            (HoldingBalancer::Nginx(nginx), hold) => {
                 nginx.open_gate(&self.settings.program, id(work), work.token, hold).await?
             }
-            (Holder::Haproxy(haproxy), _) => switch_on(&haproxy, spec).await?,
+            (HoldingBalancer::Haproxy(haproxy), _) => switch_on(&haproxy, spec).await?,
         }
         Ok(String::new())
     }
 
     pub(crate) async fn prove_hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<Postcheck, Failure> {
-        let (holder, hold) = Holder::of(spec)?;
-        let holds = match holder {
-            Holder::Nginx(nginx) => nginx.has_gate().await?,
-            Holder::Haproxy(haproxy) => haproxy.read(Hold::SERVER).await?.serves(),
+        let (holding, hold) = HoldingBalancer::of(spec)?;
+        let holds = match holding {
+            HoldingBalancer::Nginx(nginx) => nginx.has_gate().await?,
+            HoldingBalancer::Haproxy(haproxy) => haproxy.read(Hold::SERVER).await?.serves(),
         };
         if !holds {
             return Ok(Postcheck::Refuted(
@@ -117,9 +117,9 @@ impl Steps {
         server: &MaintenanceServer,
         spec: &BalancerSpec,
     ) -> Result<String, Failure> {
-        let figures = match Holder::of(spec)? {
-            (Holder::Nginx(nginx), _) => nginx.close_gate().await?,
-            (Holder::Haproxy(haproxy), hold) => {
+        let figures = match HoldingBalancer::of(spec)? {
+            (HoldingBalancer::Nginx(nginx), _) => nginx.close_gate().await?,
+            (HoldingBalancer::Haproxy(haproxy), hold) => {
                 let saved = before(work, &haproxy, spec).await?;
                 hold::release(&haproxy, &saved, hold).await?;
                 for (server, state) in &saved.states {
@@ -141,9 +141,11 @@ impl Steps {
         work: &Work,
         spec: &BalancerSpec,
     ) -> Result<Postcheck, Failure> {
-        let now = match Holder::of(spec)?.0 {
-            Holder::Nginx(nginx) => if nginx.has_gate().await? { "gate" } else { NO_GATE }.to_owned(),
-            Holder::Haproxy(haproxy) => {
+        let now = match HoldingBalancer::of(spec)?.0 {
+            HoldingBalancer::Nginx(nginx) => {
+                if nginx.has_gate().await? { "gate" } else { NO_GATE }.to_owned()
+            }
+            HoldingBalancer::Haproxy(haproxy) => {
                 before(work, &haproxy, spec).await?.read_again(&haproxy).await?.to_string()
             }
         };

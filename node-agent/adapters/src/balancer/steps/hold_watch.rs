@@ -1,7 +1,7 @@
 //! Between the steps that begin and end a hold: ends it when its budget is spent or the rollout halts, sets it again after a
 //! reload, and measures it.
 
-use super::hold::{Holder, switch_on};
+use super::hold::{HoldingBalancer, switch_on};
 use crate::{
     balancer::{
         Admin, Haproxy,
@@ -96,7 +96,7 @@ pub(super) async fn figures(
 
 /// Watches one round of one hold.
 pub struct HoldWatch {
-    holder: Holder,
+    holding: HoldingBalancer,
     hold: Hold,
     file: PathBuf,
     /// Since when no member has served.
@@ -112,9 +112,9 @@ pub struct HoldWatch {
 impl HoldWatch {
     /// `data` is the agent's data directory.
     pub fn new(data: &Path, open: &OpenHold) -> Result<Self, Failure> {
-        let (holder, hold) = Holder::of(&open.spec)?;
+        let (holding, hold) = HoldingBalancer::of(&open.spec)?;
         Ok(Self {
-            holder,
+            holding,
             hold,
             file: file(data, &open.balancer),
             outage: None,
@@ -126,10 +126,10 @@ impl HoldWatch {
 
     /// To be called a few times a second, with the rollout's present state.
     pub async fn look(&mut self, open: &OpenHold) -> Result<(), Failure> {
-        let haproxy = match &self.holder {
-            Holder::Nginx(nginx) => return nginx.steer_gate(open.halted, open.per_request).await,
-            Holder::Haproxy(_) if self.ended => return Ok(()),
-            Holder::Haproxy(haproxy) => haproxy,
+        let haproxy = match &self.holding {
+            HoldingBalancer::Nginx(nginx) => return nginx.steer_gate(open.halted, open.per_request).await,
+            HoldingBalancer::Haproxy(_) if self.ended => return Ok(()),
+            HoldingBalancer::Haproxy(haproxy) => haproxy,
         };
         let previous = std::mem::replace(&mut self.looked, clock::wall_ms());
         let (saved, stat) = (Saved::parse(&open.captured)?, haproxy.stat().await?);

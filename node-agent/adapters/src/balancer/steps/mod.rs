@@ -8,8 +8,8 @@ pub(crate) mod responses;
 pub use hold_watch::HoldWatch;
 
 use super::{
-    Admin, Away, Balancer, Entries, Haproxy, Reading, admit::admit_at_once, all_servers, drain as draining,
-    open,
+    Admin, Away, Balancer, Entries, Haproxy, ServerReading, admit::admit_at_once, all_servers,
+    drain as draining, open,
 };
 use crate::{
     HostCode,
@@ -92,7 +92,7 @@ fn at_once(work: &Work, server: &BalancerServer, wanted: Admin) -> bool {
         && work.targets.balancers.get(&server.balancer).is_some_and(|spec| spec.admit_at_once)
 }
 
-fn is_back(work: &Work, server: &BalancerServer, reading: &Reading, wanted: Admin) -> bool {
+fn is_back(work: &Work, server: &BalancerServer, reading: &ServerReading, wanted: Admin) -> bool {
     reading.is_back(wanted) || at_once(work, server, wanted) && reading.is_trusted()
 }
 
@@ -126,7 +126,7 @@ pub(crate) async fn look_drained(work: &Work, server: &BalancerServer) -> Result
 fn somebody_else<'a>(
     hosts: &'a BTreeMap<MemberName, String>,
     member: &MemberName,
-    reading: &Reading,
+    reading: &ServerReading,
 ) -> Option<&'a MemberName> {
     let address = |host: &str| host.parse::<IpAddr>().ok();
     let (here, own) = (address(&reading.address)?, address(hosts.get(member)?)?);

@@ -2,7 +2,7 @@
 //!
 //! They meet at an abstract socket. Its name is public, so it is the hash of a token that only the command is given.
 
-use crate::spawn::{POLL, proc::Identity};
+use crate::spawn::{POLL, proc::ProcessIdentity};
 use nix::unistd::Pid;
 use std::{
     io::{self, Read as _, Write as _},
@@ -38,7 +38,7 @@ pub(crate) fn await_tracer(token: &str) -> io::Result<()> {
 pub(crate) fn await_command(
     listener: &UnixListener,
     name: &str,
-    starter: &Identity,
+    starter: &ProcessIdentity,
 ) -> io::Result<Option<(Pid, UnixStream)>> {
     listener.set_nonblocking(true)?;
     while starter.lives() {

@@ -4,7 +4,7 @@
 //! so they hold whatever rules the firewall has, and when it is off. They outlive a boot.
 
 use super::{
-    Standing,
+    IsolationState,
     filters::{self, Direction, Filter, Rule},
     rules::Isolation,
 };
@@ -129,9 +129,11 @@ pub async fn raise(isolation: &Isolation, _scratch: &Path) -> Result<(), Failure
     let filters = filters::of(isolation);
     transact(true, |transaction| replace(transaction, filters)).await?;
     match standing(isolation).await? {
-        Standing::Whole(_) => Ok(()),
-        Standing::Absent => Err(HostCode::IsolationReadBack.failure("no isolation rules are installed")),
-        Standing::Differs(how) => Err(HostCode::IsolationReadBack.failure(how)),
+        IsolationState::Whole(_) => Ok(()),
+        IsolationState::Absent => {
+            Err(HostCode::IsolationReadBack.failure("no isolation rules are installed"))
+        }
+        IsolationState::Differs(how) => Err(HostCode::IsolationReadBack.failure(how)),
     }
 }
 
@@ -155,10 +157,10 @@ pub async fn lower() -> Result<(), Failure> {
 }
 
 /// Compares what is in force with what is wanted.
-pub async fn standing(isolation: &Isolation) -> Result<Standing, Failure> {
+pub async fn standing(isolation: &Isolation) -> Result<IsolationState, Failure> {
     let found: BTreeSet<String> = transact(false, ours).await?.into_iter().map(|(_, name)| name).collect();
     if found.is_empty() {
-        return Ok(Standing::Absent);
+        return Ok(IsolationState::Absent);
     }
-    Ok(Standing::of(&filters::of(isolation).iter().map(ToString::to_string).collect(), &found, 0))
+    Ok(IsolationState::of(&filters::of(isolation).iter().map(ToString::to_string).collect(), &found, 0))
 }

@@ -16,7 +16,7 @@ use crate::{
     HostCode,
     files::{failed, mark},
     release::{
-        clean_up::{self, Found},
+        clean_up::{self, FoundLeftover},
         record,
     },
 };
@@ -76,7 +76,7 @@ pub(super) fn discard_outdated(step: &StageRelease) -> Result<(), Failure> {
     let holds = Leftover::Release { version: step.version.clone() };
     let (cluster, leftover) =
         (ClusterId(String::new()), CleanUp { directory: step.directory.clone(), holds });
-    if let Found::Other(why) = clean_up::look(&cluster, &leftover)? {
+    if let FoundLeftover::Other(why) = clean_up::look(&cluster, &leftover)? {
         return Err(not_staged(format!(
             "{} is out of date, and cannot be built again: {why}",
             step.directory

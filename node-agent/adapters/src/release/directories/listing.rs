@@ -8,7 +8,7 @@ use crate::{
     },
     trusted,
 };
-use lockkeeper_core::tree::{Content, Dated, Entry, Name, name};
+use lockkeeper_core::tree::{Content, Dated, Name, TreeEntry, name};
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::MetadataExt as _};
 use std::{
     fs, io,
@@ -58,7 +58,7 @@ fn add(all: &mut Dated, path: Name, file: &Path, depth: Depth, known: &mut Scan)
     let (owner, group, mode) = (found.uid(), found.gid(), found.mode() & 0o7777);
     let modified = since_1970(found.modified()).unwrap_or_default();
     all.created.extend(since_1970(found.created()).map(|created| (path.clone(), created)));
-    all.tree.insert(path, Entry { content, owner, group, mode, attributes: [].into(), modified });
+    all.tree.insert(path, TreeEntry { content, owner, group, mode, attributes: [].into(), modified });
     Ok(())
 }
 

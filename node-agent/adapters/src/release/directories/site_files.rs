@@ -15,7 +15,7 @@ use crate::{
 };
 use lockkeeper_core::{
     step::action::{StageRelease, SwitchRelease},
-    tree::{self, Baseline, Carried, Content, Dated, Installed, Name, Tree, name},
+    tree::{self, Baseline, Carried, Content, Dated, InstallEffect, Name, Tree, name},
 };
 use lockkeeper_platform::fs::file_id;
 use serde::{Deserialize, Serialize};
@@ -160,7 +160,7 @@ impl<'a> Releases<'a> {
     fn inferred(&self, live: &Dated, new: &Tree) -> io::Result<Baseline> {
         let mut baseline = Baseline { undecided: live.tree.keys().cloned().collect(), ..Baseline::default() };
         let written = new.keys().cloned().collect();
-        let trees = Installed { before: &live.tree, after: new, written: &written };
+        let trees = InstallEffect { before: &live.tree, after: new, written: &written };
         from_package_records(&mut baseline, trees, &self.old, &self.new)?;
         live.decide(&mut baseline, new, self.in_use_since()?);
         Ok(baseline)

@@ -17,7 +17,7 @@ use crate::{
     },
     spawn::blocking::run_within,
 };
-use lockkeeper_core::tree::{Baseline, Installed, Name, Tree};
+use lockkeeper_core::tree::{Baseline, InstallEffect, Name, Tree};
 use lockkeeper_platform::handle::path_of;
 use std::{
     fs, io,
@@ -41,7 +41,7 @@ type OldRun = (Tree, bool);
 /// Adds what pip and npm have recorded in `live` about the files that are different in `upgraded`.
 pub(in crate::release) fn from_package_records(
     baseline: &mut Baseline,
-    new: Installed<'_>,
+    new: InstallEffect<'_>,
     live: &Path,
     upgraded: &Path,
 ) -> io::Result<()> {
@@ -55,7 +55,12 @@ pub(in crate::release) fn from_package_records(
 
 impl Installation<'_> {
     /// `new` is what the command has just done to the copy, and `first` the installation at the first staging.
-    pub(super) fn baseline(&self, first: &Tree, new: Installed<'_>, data: &[Name]) -> io::Result<Baseline> {
+    pub(super) fn baseline(
+        &self,
+        first: &Tree,
+        new: InstallEffect<'_>,
+        data: &[Name],
+    ) -> io::Result<Baseline> {
         let earlier = self.old_version();
         let recorded = earlier.staged()?.map(|staged| staged.baseline);
         let mut baseline =
@@ -80,7 +85,7 @@ impl Installation<'_> {
     }
 
     /// The paths and patterns that the command names, and that match nothing of a release. It can only mean to delete them.
-    pub(super) fn targets(&self, baseline: &Baseline, new: Installed<'_>) -> Vec<String> {
+    pub(super) fn targets(&self, baseline: &Baseline, new: InstallEffect<'_>) -> Vec<String> {
         let inside = |word: &'_ str| {
             let path = Path::new(word).strip_prefix(&self.spec.path).unwrap_or(Path::new(word));
             path.strip_prefix(".").unwrap_or(path).components().collect::<PathBuf>().display().to_string()
@@ -97,7 +102,7 @@ impl Installation<'_> {
     }
 
     /// None unless the old version is installed afterwards.
-    fn run_old(&self, new: Installed<'_>, data: &[Name]) -> io::Result<Option<OldRun>> {
+    fn run_old(&self, new: InstallEffect<'_>, data: &[Name]) -> io::Result<Option<OldRun>> {
         let (path, old) = (self.spec.path.as_str(), self.release.replaces.as_str());
         let for_old = |word: &str| {
             let parts = word.split(path).map(|part| part.replace(self.release.version.as_str(), old));
@@ -138,7 +143,7 @@ impl Installation<'_> {
             if let Some((after, _)) = &mut found {
                 let written = written(&before, after, &Root::at(&scratch)?, began)?;
                 *after = Baseline::default()
-                    .after(Installed { before: &before, after, written: &written })
+                    .after(InstallEffect { before: &before, after, written: &written })
                     .shipped;
             }
             remove(&scratch)?;

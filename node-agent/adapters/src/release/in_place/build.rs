@@ -12,7 +12,7 @@ use crate::{
 };
 use lockkeeper_core::{
     plan::trial::size,
-    tree::{self, Change, Content, Installed, Name, Tree, Unshipped, content, name},
+    tree::{self, Content, InstallEffect, Name, Tree, TreeChange, Unshipped, content, name},
 };
 use lockkeeper_platform::{
     fs::{self as platform, MetadataExt as _},
@@ -57,7 +57,7 @@ impl Installation<'_> {
         });
         let written = written(&before, &after, &copy.root, began)?;
         let (new, first) = (
-            Installed { before: &before, after: &after, written: &written },
+            InstallEffect { before: &before, after: &after, written: &written },
             self.old_version().first_seen(&before)?,
         );
         let (old, mut disposable) = (self.baseline(&first, new, &data)?, BTreeSet::new());
@@ -140,7 +140,7 @@ impl Installation<'_> {
     /// What the command has written into data is not installed. Where nobody has asked for that, the release would be incomplete.
     fn check_data(
         &self,
-        written: &Change,
+        written: &TreeChange,
         data: &[Name],
         live: &Root,
         copy: &Root,
@@ -180,7 +180,7 @@ impl Installation<'_> {
 }
 
 /// Paths that no release is known to have brought are the site's if they differ from the `first` staging's.
-fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree) -> Change {
+fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree) -> TreeChange {
     let edited = first.iter().filter(|(path, entry)| copied.get(*path) != Some(entry));
     let base: Tree = edited.chain(shipped).map(|(path, entry)| (path.clone(), entry.clone())).collect();
     let mut change = tree::release_change(&base, copied, installed);
@@ -193,7 +193,7 @@ fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree)
 }
 
 /// Where the old release's permissions are unknown, a file that fewer accounts can read than the new one was made so by the site.
-fn keep_private(change: &mut Change, undecided: &BTreeSet<Name>) {
+fn keep_private(change: &mut TreeChange, undecided: &BTreeSet<Name>) {
     const OTHERS_READ: u32 = 0o044;
     const OWNERS: u32 = 0o700;
     for (_, edit) in change.iter_mut().filter(|(path, _)| undecided.contains(*path)) {
@@ -248,7 +248,7 @@ pub(super) fn copy_tree(live: &Root, copy: &mut Writer, data: &[Name]) -> io::Re
 /// Makes the copy what a switch would make the installation, so that a trial runs just that. Where the command has only put back
 /// what the site had changed or deleted, the change no longer touches the path.
 fn keep_site_changes(
-    change: &mut Change,
+    change: &mut TreeChange,
     (live, copied): (&Root, &Tree),
     (copy, installed): (&mut Writer, &Tree),
     data: &[Name],

@@ -9,7 +9,7 @@ use crate::{
     release::{DIGEST, about, fail, note, tree::Root},
     trusted,
 };
-use lockkeeper_core::tree::{Change, Content, name};
+use lockkeeper_core::tree::{Content, TreeChange, name};
 use lockkeeper_platform::handle::path_of;
 use std::{fs, io, path::Path};
 
@@ -77,7 +77,7 @@ impl Installation<'_> {
         Ok(Inputs { sources, all: short(all.as_bytes()) })
     }
 
-    pub(super) fn digest(&self, written: &Change, copy: &Root, inputs: &Inputs) -> io::Result<String> {
+    pub(super) fn digest(&self, written: &TreeChange, copy: &Root, inputs: &Inputs) -> io::Result<String> {
         let is_own = |path: &[u8]| {
             name::is_by_product(path) || self.spec.own.iter().any(|own| wildcard::covers(own, &path_of(path)))
         };

@@ -11,7 +11,7 @@ use crate::release::{
     store::PREVIOUS,
     tree::{Root, Scan, Stamp},
 };
-use lockkeeper_core::tree::{self, Content, Entry, name};
+use lockkeeper_core::tree::{self, Content, TreeEntry, name};
 use std::{fs, io, path::Path};
 
 impl Installation<'_> {
@@ -47,9 +47,9 @@ impl Installation<'_> {
         now.add_tree(&live, b"", &|path| name::is_within(path, &data))?;
         wanted.add_tree(&saved, b"", &|path| name::is_within(path, &data))?;
 
-        let mut change = tree::Change::new();
+        let mut change = tree::TreeChange::new();
         for (path, mut edit) in tree::diff(&now.tree, &wanted.tree) {
-            let is_directory = edit.old.as_ref().is_some_and(Entry::is_directory);
+            let is_directory = edit.old.as_ref().is_some_and(TreeEntry::is_directory);
             let by_site = changed_since(&live, &path, parted)?;
             let by_release = changed_since(&saved, &path, installing)?;
             if by_site && edit.old.is_some() && !edit.changes_content() {
@@ -57,7 +57,7 @@ impl Installation<'_> {
             } else if !by_release
                 && !is_directory
                 && (by_site || edit.old.is_none())
-                && !edit.new.as_ref().is_some_and(Entry::is_directory)
+                && !edit.new.as_ref().is_some_and(TreeEntry::is_directory)
             {
                 continue;
             } else if by_site && !is_directory {

@@ -28,7 +28,7 @@ use lockkeeper_core::{
     decode::trimmed,
     observe::FileFacts,
     step::release::{InPlace, Release, version_in},
-    tree::{Change, Dated, Merged, Name, content, name},
+    tree::{Dated, Merged, Name, TreeChange, content, name},
 };
 use lockkeeper_platform::handle::path_of;
 use std::{
@@ -51,7 +51,7 @@ pub(super) struct Switched {
     /// The installation when that copy was made.
     pub copied: Scan,
     /// What the switch did.
-    pub change: Change,
+    pub change: TreeChange,
 }
 
 /// Removes a version's directory from a store. What may be the site's moves to `site_files`.

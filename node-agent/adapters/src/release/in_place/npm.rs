@@ -4,7 +4,7 @@
 
 use super::python::open;
 use crate::release::tree::Root;
-use lockkeeper_core::tree::{Baseline, Entry, Installed, Name, Tree, name};
+use lockkeeper_core::tree::{Baseline, InstallEffect, Name, Tree, TreeEntry, name};
 use serde::{Deserialize, de::IgnoredAny};
 use std::{collections::BTreeMap, io::BufReader, time::Duration};
 
@@ -25,7 +25,7 @@ pub(super) fn has_packages(tree: &Tree) -> bool {
 }
 
 /// The entries that npm has written, and that nobody has changed since.
-fn unedited<'t>(tree: &'t Tree, lock: &Lock) -> impl Iterator<Item = (&'t Name, &'t Entry)> {
+fn unedited<'t>(tree: &'t Tree, lock: &Lock) -> impl Iterator<Item = (&'t Name, &'t TreeEntry)> {
     let ended = tree.get(LOCK).map(|entry| entry.modified).unwrap_or_default();
     let until = |directory: &[u8]| {
         Some(ended.min(tree.get(&name::join(directory, b"package.json"))?.modified + INSTALLED_WITHIN))
@@ -49,7 +49,7 @@ fn unedited<'t>(tree: &'t Tree, lock: &Lock) -> impl Iterator<Item = (&'t Name, 
 }
 
 /// Adds what the lock file in `live` knows of the files that the command has changed.
-pub(super) fn complete(baseline: &mut Baseline, new: Installed<'_>, live: &Root) {
+pub(super) fn complete(baseline: &mut Baseline, new: InstallEffect<'_>, live: &Root) {
     let lock = open(live, LOCK, LOCK_MAX).and_then(|file| serde_json::from_reader(BufReader::new(file)).ok());
     let Some(lock) = lock.filter(|_| new.written.contains(LOCK)) else { return };
     for (path, entry) in
@@ -79,7 +79,7 @@ mod tests {
             ("node_modules/a/node_modules/@s/b/edited.js", 9001, false),
             ("node_modules/copied-by-hand/package.json", 100, false),
         ];
-        let entry = |seconds| Entry {
+        let entry = |seconds| TreeEntry {
             content: Content::Link(Vec::new()),
             owner: 0,
             group: 0,

@@ -2,7 +2,7 @@
 
 use crate::release::tree::Root;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use lockkeeper_core::tree::{Baseline, Content, Entry, Installed, Name, Tree, name};
+use lockkeeper_core::tree::{Baseline, Content, InstallEffect, Name, Tree, TreeEntry, name};
 use sha2::{Digest as _, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,15 +62,15 @@ fn is_script(path: &[u8], packages: &[u8]) -> bool {
 }
 
 /// A record has no permissions. They are taken to be the new file's, so that others count as the site's.
-fn shipped_as(content: Content, before: Option<&Entry>, after: Option<&Entry>) -> Option<Entry> {
+fn shipped_as(content: Content, before: Option<&TreeEntry>, after: Option<&TreeEntry>) -> Option<TreeEntry> {
     let (old, new) = (before.or(after)?, after.or(before)?);
     let becomes_or_ends_a_program = (old.mode ^ new.mode) & 0o100 != 0;
     let mode = if becomes_or_ends_a_program { old.mode } else { new.mode };
-    Some(Entry { content, mode, modified: old.modified, ..new.clone() })
+    Some(TreeEntry { content, mode, modified: old.modified, ..new.clone() })
 }
 
 /// Adds what the records in `live` know of the files that the command has changed in `copy`.
-pub(super) fn complete(baseline: &mut Baseline, new: Installed<'_>, live: &Root, copy: &Root) {
+pub(super) fn complete(baseline: &mut Baseline, new: InstallEffect<'_>, live: &Root, copy: &Root) {
     // A package that goes without a successor may have been installed by the site.
     let successors: BTreeSet<_> = new.after.keys().filter_map(|path| package(path)).collect();
     let (mut hashes, mut all, mut directories) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());

@@ -9,7 +9,7 @@ use crate::release::{
     tree::{Exchange, Scan, Stamps, Writer},
 };
 use lockkeeper_core::{
-    tree::{Baseline, Change, Content, Name, Tree, inverse, name},
+    tree::{Baseline, Content, Name, Tree, TreeChange, inverse, name},
     version::Version,
 };
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(super) struct Staged {
     pub at: u64,
     /// The version from which the change leads.
     pub replaces: String,
-    pub change: Change,
+    pub change: TreeChange,
     /// Of the upgraded copy.
     pub stamps: Stamps,
     /// What is known once this version is installed.
@@ -51,7 +51,7 @@ pub(super) struct Pending {
     pub directory: VersionDir,
     /// How many it has been through.
     pub switches: u32,
-    pub change: Change,
+    pub change: TreeChange,
     pub staged_at: u64,
 }
 

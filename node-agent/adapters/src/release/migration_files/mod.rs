@@ -25,7 +25,7 @@ use lockkeeper_core::{
     observe::FileFacts,
     plan::trial::WrittenFiles,
     step::release::{Release, ReleaseKind},
-    tree::{self, Change, Content, Entry, Name, Tree, content, name},
+    tree::{self, Content, Name, Tree, TreeChange, TreeEntry, content, name},
 };
 use lockkeeper_platform::{fs::MetadataExt as _, handle::path_of};
 use serde::{Deserialize, Serialize};
@@ -62,7 +62,7 @@ pub struct Saves {
     pub(crate) written: WrittenFiles,
     /// None if the list is enough, or the command cannot be traced.
     #[serde(default)]
-    pub(crate) watch: Option<Watch>,
+    pub(crate) watch: Option<FileWatch>,
 }
 
 impl Saves {
@@ -79,7 +79,7 @@ impl Saves {
 
 /// How a migration is watched for the files that it changes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Watch {
+pub struct FileWatch {
     pub(crate) scope: Scope,
     /// Where the watcher waits for the command.
     pub(crate) socket: String,
@@ -251,7 +251,7 @@ impl MigrationFiles {
             .try_for_each(|left| remove(&self.directory.join(left)))
     }
 
-    fn undo(&self, before: &Before) -> io::Result<Change> {
+    fn undo(&self, before: &Before) -> io::Result<TreeChange> {
         if let Some(undo) = record::read(&self.directory.join(UNDO))? {
             return Ok(undo);
         }
@@ -347,7 +347,9 @@ impl MigrationFiles {
         let renamed = BTreeSet::from_iter(renames.iter().filter_map(|rename| rename.from.as_ref()));
         let mut now = Scan::knowing(before.found.stamps.clone());
         for (name, edit) in &undo {
-            if edit.old == edit.new || [&edit.old, &edit.new].into_iter().flatten().all(Entry::is_directory) {
+            if edit.old == edit.new
+                || [&edit.old, &edit.new].into_iter().flatten().all(TreeEntry::is_directory)
+            {
                 continue;
             }
             // Through links, because data directories are at the new release until it is switched back.

@@ -13,7 +13,7 @@ use lockkeeper_core::{
     ids::{MemberName, StepId},
     observe::DirectoryFacts,
     rollout::files::{CARRIED_MAX, carried_size},
-    tree::{Content, Edit, Entry, Name, content, name},
+    tree::{Content, Edit, Name, TreeEntry, content, name},
 };
 use lockkeeper_platform::handle::path_of;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ pub(crate) struct Offer {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Packed {
     pub old: Option<Content>,
-    pub new: Option<Entry>,
+    pub new: Option<TreeEntry>,
     /// The names of its owner and group, whose numbers may differ between hosts.
     pub names: [Option<String>; 2],
     pub bytes: Vec<u8>,
@@ -50,7 +50,7 @@ pub(super) struct Packed {
 pub(super) type Pack = BTreeMap<Name, Packed>;
 
 #[cfg(unix)]
-fn names(entry: &Entry) -> [Option<String>; 2] {
+fn names(entry: &TreeEntry) -> [Option<String>; 2] {
     use nix::unistd::{Group, User};
     [
         User::from_uid(entry.owner.into()).ok().flatten().map(|user| user.name),
@@ -59,7 +59,7 @@ fn names(entry: &Entry) -> [Option<String>; 2] {
 }
 
 #[cfg(windows)]
-fn names(_: &Entry) -> [Option<String>; 2] {
+fn names(_: &TreeEntry) -> [Option<String>; 2] {
     [None, None]
 }
 
@@ -171,7 +171,7 @@ fn pack<'a>(
     let packed = |path: &[u8], old: Option<Content>| {
         let (mut new, mut bytes) =
             (root.entry(path)?.filter(|entry| entry.content != Content::Special), Vec::new());
-        if let Some(Entry { content: content @ Content::File(_), .. }) = &mut new
+        if let Some(TreeEntry { content: content @ Content::File(_), .. }) = &mut new
             && let Some(file) =
                 root.open(path)?.filter(|file| file.metadata().is_ok_and(|found| found.is_file()))
         {

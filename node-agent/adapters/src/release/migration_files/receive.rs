@@ -9,7 +9,7 @@ use crate::release::{
     fail, record,
     tree::{Root, Stamps, Writer},
 };
-use lockkeeper_core::tree::{Content, Entry, Name, content, name};
+use lockkeeper_core::tree::{Content, Name, TreeEntry, content, name};
 use std::{collections::BTreeMap, io};
 
 /// Names the attempt whose files this member has.
@@ -20,23 +20,23 @@ const SET_ID_BITS: u32 = 0o6000;
 
 /// The entry with this host's numbers for its owner and group. None if it has no such account.
 #[cfg(unix)]
-fn as_here(entry: &Entry, [user, group]: &[Option<String>; 2]) -> Option<Entry> {
+fn as_here(entry: &TreeEntry, [user, group]: &[Option<String>; 2]) -> Option<TreeEntry> {
     use nix::unistd::{Group, User};
     let owner =
         user.as_ref().map_or(Some(entry.owner), |name| Some(User::from_name(name).ok()??.uid.as_raw()))?;
     let group =
         group.as_ref().map_or(Some(entry.group), |name| Some(Group::from_name(name).ok()??.gid.as_raw()))?;
     let mode = if entry.is_directory() { entry.mode } else { entry.mode & !SET_ID_BITS };
-    Some(Entry { owner, group, mode, attributes: BTreeMap::new(), ..entry.clone() })
+    Some(TreeEntry { owner, group, mode, attributes: BTreeMap::new(), ..entry.clone() })
 }
 
 #[cfg(windows)]
-fn as_here(_: &Entry, _: &[Option<String>; 2]) -> Option<Entry> {
+fn as_here(_: &TreeEntry, _: &[Option<String>; 2]) -> Option<TreeEntry> {
     None
 }
 
 /// Whether whoever may write to the entry `there` may also write to the one `here`.
-fn is_as_open(here: &Entry, there: &Entry) -> bool {
+fn is_as_open(here: &TreeEntry, there: &TreeEntry) -> bool {
     let to_others = here.mode & 0o002 != 0;
     let to_owner = there.owner == 0 || here.owner == there.owner;
     let to_group = there.mode & 0o020 == 0 || (here.group == there.group && here.mode & 0o020 != 0);
@@ -47,7 +47,7 @@ fn is_as_open(here: &Entry, there: &Entry) -> bool {
 #[derive(Default)]
 struct Applicable<'p> {
     /// The paths that change, each with its new entry and content.
-    edits: BTreeMap<&'p Name, Option<(Entry, &'p [u8])>>,
+    edits: BTreeMap<&'p Name, Option<(TreeEntry, &'p [u8])>>,
     /// Those that were not as on the migrating host before the migration either, and so are this member's own.
     own: Vec<&'p Name>,
 }
@@ -84,7 +84,7 @@ fn applicable<'p>(root: &Root, pack: &'p Pack) -> io::Result<Applicable<'p>> {
         if directory.is_some_and(|(here, there)| !is_as_open(&here, &there)) {
             return refuse("is in a directory with other permissions than on the migrating host");
         }
-        if let (Some(here @ Entry { content: Content::File(_), .. }), Some(there)) = (&here, &entry)
+        if let (Some(here @ TreeEntry { content: Content::File(_), .. }), Some(there)) = (&here, &entry)
             && !is_as_open(here, there)
             && root.entry(above)?.is_none_or(|directory| directory.owner != there.owner)
         {
@@ -147,7 +147,7 @@ impl MigrationFiles {
     }
 }
 
-fn apply(edits: &BTreeMap<&Name, Option<(Entry, &[u8])>>, live: &mut Writer) -> io::Result<()> {
+fn apply(edits: &BTreeMap<&Name, Option<(TreeEntry, &[u8])>>, live: &mut Writer) -> io::Result<()> {
     for (path, new) in edits.iter().rev() {
         if live.root.is_directory(path)? {
             live.remove_if_empty(path)?;
@@ -159,7 +159,7 @@ fn apply(edits: &BTreeMap<&Name, Option<(Entry, &[u8])>>, live: &mut Writer) -> 
         if entry.is_directory() {
             live.make_directory(path)?;
             let attributes = live.root.entry(path)?.map(|made| made.attributes).unwrap_or_default();
-            live.give_permissions(path, &Entry { attributes, ..entry.clone() })?;
+            live.give_permissions(path, &TreeEntry { attributes, ..entry.clone() })?;
         } else {
             live.write(path, entry, bytes)?;
         }

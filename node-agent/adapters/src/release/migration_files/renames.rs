@@ -4,7 +4,7 @@
 
 use super::before::Before;
 use crate::release::tree::{Root, Writer};
-use lockkeeper_core::tree::{Change, Content, Entry, Name, name};
+use lockkeeper_core::tree::{Content, Name, TreeChange, TreeEntry, name};
 use std::{collections::BTreeMap, io};
 
 /// A file that has to return without a saved copy.
@@ -12,12 +12,12 @@ pub(super) struct Rename {
     /// Where the migration left it. None if it has destroyed it unseen.
     pub from: Option<Name>,
     pub to: Name,
-    entry: Entry,
+    entry: TreeEntry,
     parked: Name,
 }
 
 /// Those of an `undo`, whose other files are in `saved`.
-pub(super) fn of(undo: &Change, before: &Before, saved: &Root) -> io::Result<Vec<Rename>> {
+pub(super) fn of(undo: &TreeChange, before: &Before, saved: &Root) -> io::Result<Vec<Rename>> {
     let (unread, mut places, mut all) =
         (before.unread(), BTreeMap::<&Content, Vec<&Name>>::new(), Vec::new());
     for (path, edit) in undo.iter().filter(|(_, edit)| edit.replaces()) {
@@ -32,7 +32,7 @@ pub(super) fn of(undo: &Change, before: &Before, saved: &Root) -> io::Result<Vec
         }
         let stays = |above: &&[u8]| {
             undo.get(*above).is_some_and(|edit| {
-                [&edit.old, &edit.new].iter().all(|side| side.as_ref().is_some_and(Entry::is_directory))
+                [&edit.old, &edit.new].iter().all(|side| side.as_ref().is_some_and(TreeEntry::is_directory))
             })
         };
         let hidden = format!(".lockkeeper-returning-{}", &blake3::hash(path).to_hex()[..32]);
@@ -50,7 +50,7 @@ pub(super) fn of(undo: &Change, before: &Before, saved: &Root) -> io::Result<Vec
 }
 
 /// Parks the files, with whatever users have done to them since, and leaves the rest in `undo`. May be repeated.
-pub(super) fn park(renames: &[Rename], undo: &mut Change, live: &mut Writer) -> io::Result<()> {
+pub(super) fn park(renames: &[Rename], undo: &mut TreeChange, live: &mut Writer) -> io::Result<()> {
     for Rename { from, to, parked, .. } in renames {
         undo.entry(to.clone()).and_modify(|edit| edit.new = None);
         let Some(from) = from else { continue };

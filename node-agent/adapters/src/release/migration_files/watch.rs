@@ -37,7 +37,7 @@ use std::{
 const RESERVE: u64 = 32 << 20;
 
 /// Starts the watcher of the command that this process is about to become.
-pub(in crate::release) fn start(files: &MigrationFiles, watch: &super::Watch) -> io::Result<()> {
+pub(in crate::release) fn start(files: &MigrationFiles, watch: &super::FileWatch) -> io::Result<()> {
     let task = Task::Watch(Box::new((files.clone(), watch.clone())), proc::identity(std::process::id())?);
     let argv = task.argv(&std::env::current_exe()?);
     // Not as a child, of which the command knows nothing.
@@ -48,8 +48,8 @@ pub(in crate::release) fn start(files: &MigrationFiles, watch: &super::Watch) ->
 /// The watcher itself. `starter` is the process that has started it.
 pub(in crate::release) fn run(
     files: &MigrationFiles,
-    watch: &super::Watch,
-    starter: &proc::Identity,
+    watch: &super::FileWatch,
+    starter: &proc::ProcessIdentity,
 ) -> io::Result<()> {
     // Whoever ends the migration ends this process too, which has to see it to its end.
     SigSet::from(Signal::SIGTERM).thread_block()?;

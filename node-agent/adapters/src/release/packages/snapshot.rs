@@ -7,7 +7,7 @@ use crate::{
         tree::{Root, Writer},
     },
 };
-use lockkeeper_core::tree::{Content, Entry};
+use lockkeeper_core::tree::{Content, TreeEntry};
 use std::{
     collections::BTreeMap,
     io,
@@ -34,7 +34,7 @@ pub(super) fn fingerprint(path: &Path) -> io::Result<Option<String>> {
     else {
         return Ok(None);
     };
-    let bytes = postcard::to_vec(&Entry { modified: Duration::ZERO, ..entry });
+    let bytes = postcard::to_vec(&TreeEntry { modified: Duration::ZERO, ..entry });
     Ok(Some(blake3::hash(&bytes.map_err(io::Error::other)?).to_hex().to_string()))
 }
 

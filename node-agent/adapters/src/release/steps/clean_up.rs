@@ -3,7 +3,7 @@
 use crate::{
     HostCode,
     files::{blocking, squashed::reach},
-    release::clean_up::{self, Found},
+    release::clean_up::{self, FoundLeftover},
     steps::Steps,
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
@@ -22,14 +22,14 @@ fn failed(step: &CleanUp) -> Option<(&DatabaseName, FailedDatabase<'_>)> {
 }
 
 /// What there is to tell when nothing more is to be done.
-fn over(work: &Work, step: &CleanUp, found: &Found) -> Option<String> {
+fn over(work: &Work, step: &CleanUp, found: &FoundLeftover) -> Option<String> {
     match found {
-        Found::Gone if failed(step).is_some() => {
+        FoundLeftover::Gone if failed(step).is_some() => {
             Some(format!("{} no longer exists, or was renamed or opened by hand", work.targets.name_of(step)))
         }
-        Found::Gone => Some(format!("{} no longer exists", step.directory)),
-        Found::Other(why) => Some(format!("{NOTE}{} is kept: {why}", step.directory)),
-        Found::Whole | Found::Half => None,
+        FoundLeftover::Gone => Some(format!("{} no longer exists", step.directory)),
+        FoundLeftover::Other(why) => Some(format!("{NOTE}{} is kept: {why}", step.directory)),
+        FoundLeftover::Whole | FoundLeftover::Half => None,
     }
 }
 
@@ -39,10 +39,10 @@ fn as_its_maker<T: Send>(step: &CleanUp, work: impl FnOnce() -> T + Send) -> T {
 }
 
 impl Steps {
-    async fn found_to_remove(&self, work: &Work, step: &CleanUp) -> Result<Found, Failure> {
+    async fn found_to_remove(&self, work: &Work, step: &CleanUp) -> Result<FoundLeftover, Failure> {
         if let Some((database, failed)) = failed(step) {
             let names = self.engines.of(&work.targets, database)?.find_failed(failed).await?;
-            return Ok(if names.is_empty() { Found::Gone } else { Found::Whole });
+            return Ok(if names.is_empty() { FoundLeftover::Gone } else { FoundLeftover::Whole });
         }
         let (cluster, step) = (work.cluster.clone(), step.clone());
         blocking(move || as_its_maker(&step, || clean_up::look(&cluster, &step))).await
@@ -63,7 +63,7 @@ impl Steps {
         }
         if let Leftover::Backup { database, .. } = &step.holds
             && work.targets.databases.contains_key(database)
-            && self.found_to_remove(work, step).await? == Found::Whole
+            && self.found_to_remove(work, step).await? == FoundLeftover::Whole
             && let Some(set) = BackupSet::open(Path::new(&step.directory))?
         {
             self.engines.of(&work.targets, database)?.forget_set(work, &set).await?;

@@ -3,7 +3,7 @@
 use super::site_files::{Findings, as_notes};
 use crate::{
     HostCode,
-    exec::unit::Known,
+    exec::unit::UnitFacts,
     files::blocking,
     release::{self, MigrationFiles, Task},
     spawn::{End, RunResult},
@@ -47,7 +47,7 @@ fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {
         Action::StageRelease(_) => ("staging", HostCode::NotStaged),
         _ => ("the installation", HostCode::NotInstalled),
     };
-    result.judge(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.message()))
+    result.check_exit(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.message()))
 }
 
 /// Whether a unit was ended from outside, as by a power failure.
@@ -84,7 +84,7 @@ impl Steps {
     /// Waits for the task of an agent that has restarted. If it died too, as in a power failure, it runs again.
     pub(crate) async fn resume(&self, work: &Work, task: Task) -> Result<(), Failure> {
         let name = self.attempt(work).name;
-        if let Known::Begun(unit) = self.units.known(&name)?
+        if let UnitFacts::Begun(unit) = self.units.known(&name)?
             && was_cut_off(&self.units.wait(&unit).await)
         {
             self.units.forget(&name)?;
@@ -116,9 +116,9 @@ impl Steps {
         );
         let interrupted =
             format!("the switch to {} was interrupted, and the migration had not begun", release.version);
-        self.units.run(&recovery, job, &|_| ()).await?.judge("the recovery", &[]).map_err(|failure| {
-            HostCode::NotInstalled.failure(format!("{interrupted}; {}", failure.message()))
-        })?;
+        self.units.run(&recovery, job, &|_| ()).await?.check_exit("the recovery", &[]).map_err(
+            |failure| HostCode::NotInstalled.failure(format!("{interrupted}; {}", failure.message())),
+        )?;
         // Only with all its processes gone can the command no longer begin.
         if let Some(family) = self.units.family_of(&name)? {
             family.end(std::time::Duration::ZERO).await?;

@@ -7,7 +7,7 @@ use crate::{
     release::{
         MigrationFiles, Saves, Scope,
         directories::link,
-        migration_files::{Offer, Watch},
+        migration_files::{FileWatch, Offer},
     },
     steps::Steps,
 };
@@ -48,16 +48,16 @@ pub(crate) fn can_trace() -> bool {
 
 /// None if the command cannot be traced, or if its files are written by a daemon.
 #[cfg(unix)]
-fn watch(step: &UpgradeDatabase, scope: Scope) -> Option<Watch> {
+fn watch(step: &UpgradeDatabase, scope: Scope) -> Option<FileWatch> {
     use lockkeeper_core::step::release::ReleaseKind;
     let is_image = matches!(step.installs.as_ref().map(|release| &release.kind), Some(ReleaseKind::Image(_)));
     let token = uuid::Uuid::now_v7().to_string();
     let socket = crate::exec::traced::meeting::socket_name(token.as_bytes());
-    (can_trace() && !step.stays() && !is_image).then_some(Watch { scope, socket, token })
+    (can_trace() && !step.stays() && !is_image).then_some(FileWatch { scope, socket, token })
 }
 
 #[cfg(windows)]
-fn watch(_: &UpgradeDatabase, _: Scope) -> Option<Watch> {
+fn watch(_: &UpgradeDatabase, _: Scope) -> Option<FileWatch> {
     None
 }
 

@@ -6,7 +6,7 @@ use crate::{
     spawn::{
         KILL_GRACE, UNIT_MARK,
         end::end_one,
-        proc::{self, Identity},
+        proc::{self, ProcessIdentity},
         spool::{read_optional, write_json},
     },
     steps::Steps,
@@ -17,7 +17,7 @@ use lockkeeper_core::{
     plan::{Action, StepValue, action::SwitchRelease},
     rollout::{
         Word,
-        old_processes::{OLD_PROCESSES, Seen, ended_after},
+        old_processes::{OLD_PROCESSES, ProcessFacts, ended_after},
     },
     step::release::{NOTE, ReleaseKind},
 };
@@ -48,7 +48,7 @@ struct Replaced {
     /// These paths lead to the new release after the switch, as do those in [`PACKAGE_FILES`].
     shared: BTreeSet<PathBuf>,
     /// Who ran from them when the switch had ended; none: it has not.
-    before: Option<Vec<Identity>>,
+    before: Option<Vec<ProcessIdentity>>,
     /// A first start of the new release stays in service, so the rollout's own commands do not count.
     spares_commands: bool,
     /// Those that had to be ended, for people.
@@ -83,7 +83,7 @@ fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&st
     Replaced { step: at, directory, shared, before: None, spares_commands: false, ended: String::new() }
 }
 
-fn seen(pid: u32) -> Seen {
+fn seen(pid: u32) -> ProcessFacts {
     let plain = |path: &str| path.trim_end_matches(" (deleted)").to_owned();
     let link =
         |name| plain(&fs::read_link(format!("/proc/{pid}/{name}")).unwrap_or_default().to_string_lossy());
@@ -91,11 +91,11 @@ fn seen(pid: u32) -> Seen {
         String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/maps")).unwrap_or_default()).into_owned();
     let code = maps.lines().filter(|line| line.split(' ').nth(1).is_some_and(|rights| rights.contains('x')));
     let mapped = code.filter_map(|line| line.find('/').map(|at| plain(&line[at..]))).collect();
-    Seen { program: link("exe"), mapped, argv: proc::argv(pid), directory: link("cwd") }
+    ProcessFacts { program: link("exe"), mapped, argv: proc::argv(pid), directory: link("cwd") }
 }
 
 /// The processes that run code from these places, each with its description.
-fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
+fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(ProcessIdentity, String)>> {
     if places.is_empty() {
         return Ok(Vec::new());
     }
@@ -123,9 +123,12 @@ fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<
 
 impl Replaced {
     /// Only after the switch. Blocks.
-    fn alive(&mut self, package_files: impl FnOnce() -> Vec<String>) -> io::Result<Vec<(Identity, String)>> {
+    fn alive(
+        &mut self,
+        package_files: impl FnOnce() -> Vec<String>,
+    ) -> io::Result<Vec<(ProcessIdentity, String)>> {
         let mut places = BTreeSet::new();
-        if self.before.as_ref().is_none_or(|before| before.iter().any(Identity::lives)) {
+        if self.before.as_ref().is_none_or(|before| before.iter().any(ProcessIdentity::lives)) {
             places = package_files().into_iter().map(PathBuf::from).chain(self.shared.clone()).collect();
         }
         let mut shared = running(&places, self.spares_commands)?;
@@ -139,7 +142,7 @@ impl Replaced {
     }
 }
 
-fn names(processes: &[(Identity, String)]) -> String {
+fn names(processes: &[(ProcessIdentity, String)]) -> String {
     let named = processes.iter().take(NAMED).map(|(_, told)| told.clone());
     let more = (processes.len() > NAMED).then(|| format!("and {} more", processes.len() - NAMED));
     named.chain(more).collect::<Vec<_>>().join(", ")
@@ -178,7 +181,7 @@ impl Steps {
         Ok(write_json(&self.settings.of_service(RECORD), &Replaced { spares_commands, ..record })?)
     }
 
-    async fn old_processes(&self, work: &Work) -> Result<Vec<(Identity, String)>, Failure> {
+    async fn old_processes(&self, work: &Work) -> Result<Vec<(ProcessIdentity, String)>, Failure> {
         let (Some(mut record), Some(step)) = (self.replaced(work)?, switch_of(work).cloned()) else {
             return Ok(Vec::new());
         };

@@ -8,7 +8,7 @@ use crate::{
     release::{fail, record},
     trusted,
 };
-use lockkeeper_core::tree::{Change, Merged, content, inverse, name::listed};
+use lockkeeper_core::tree::{Merged, TreeChange, content, inverse, name::listed};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -62,7 +62,7 @@ impl Exchange {
     }
 
     /// Fails unless a directory has every file that a change puts in.
-    pub(in crate::release) fn check(change: &Change, incoming: &Path) -> io::Result<()> {
+    pub(in crate::release) fn check(change: &TreeChange, incoming: &Path) -> io::Result<()> {
         let incoming = Root::at(incoming)?;
         for (path, _) in change.iter().filter(|(_, edit)| edit.incoming().is_some()) {
             if !incoming.has(path)? {
@@ -127,7 +127,7 @@ impl Exchange {
     }
 
     /// Moves in what `source` still has of a change. Returns the paths at which something new was in the way.
-    fn put_in(&self, change: &Change, source: &Path) -> io::Result<Vec<String>> {
+    fn put_in(&self, change: &TreeChange, source: &Path) -> io::Result<Vec<String>> {
         let (mut live, mut source, mut in_the_way) =
             (Writer::at(&self.live)?, Writer::at(source)?, Vec::new());
         let mut aside = self.aside.clone();

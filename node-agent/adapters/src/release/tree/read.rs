@@ -2,7 +2,7 @@
 
 use super::Root;
 use crate::{files::tree::ENTRIES_MAX, release::fail};
-use lockkeeper_core::tree::{self, Change, Content, Entry, Merged, Name, Tree, name};
+use lockkeeper_core::tree::{self, Content, Merged, Name, Tree, TreeChange, TreeEntry, name};
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::MetadataExt as _, handle::Handle};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -74,7 +74,7 @@ pub(super) fn attributes(handle: &Handle) -> io::Result<BTreeMap<Vec<u8>, Vec<u8
 pub(super) fn entry(
     handle: &Handle,
     hash: impl FnOnce(&Metadata) -> io::Result<Content>,
-) -> io::Result<Entry> {
+) -> io::Result<TreeEntry> {
     let found = handle.metadata()?;
     let (content, modified) = match found.file_type() {
         kind if kind.is_file() => (hash(&found)?, since_1970(found.modified()?)),
@@ -83,7 +83,7 @@ pub(super) fn entry(
         _ => (Content::Special, Duration::ZERO),
     };
     let (owner, group, mode) = (found.uid(), found.gid(), found.mode() & 0o7777);
-    Ok(Entry { content, owner, group, mode, attributes: attributes(handle)?, modified })
+    Ok(TreeEntry { content, owner, group, mode, attributes: attributes(handle)?, modified })
 }
 
 fn hash(file: &File) -> io::Result<Content> {
@@ -159,7 +159,7 @@ type Visit<'a> = dyn FnMut(&[u8], &Handle) -> io::Result<bool> + 'a;
 
 impl Root {
     /// What is at one path.
-    pub(in crate::release) fn entry(&self, path: &[u8]) -> io::Result<Option<Entry>> {
+    pub(in crate::release) fn entry(&self, path: &[u8]) -> io::Result<Option<TreeEntry>> {
         self.open(path)?
             .map(|found| entry(&found, |_| hash(&File::open(found.path())?)))
             .transpose()
@@ -190,7 +190,7 @@ impl Root {
     /// What a change would do to this tree. Reads only the paths that it concerns.
     pub(in crate::release) fn merged(
         &self,
-        change: &Change,
+        change: &TreeChange,
         data: &[Name],
         known: Stamps,
     ) -> io::Result<Merged> {

@@ -1,7 +1,7 @@
 //! Creates, copies and moves single entries of a tree.
 
 use super::{Place, Root, read};
-use lockkeeper_core::tree::{Content, Entry, Name, name};
+use lockkeeper_core::tree::{Content, Name, TreeEntry, name};
 use lockkeeper_platform::{
     fs::{self as platform, DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
     handle::{Handle, path_of},
@@ -25,7 +25,7 @@ pub(in crate::release) struct Writer {
 }
 
 /// Gives a file the owner, mode and attributes of an entry. Returns whether it had others.
-fn set_permissions_of(file: &Handle, entry: &Entry) -> io::Result<bool> {
+fn set_permissions_of(file: &Handle, entry: &TreeEntry) -> io::Result<bool> {
     let found = file.metadata()?;
     let other_owner = (found.uid(), found.gid()) != (entry.owner, entry.group);
     if other_owner {
@@ -103,7 +103,7 @@ impl Writer {
     }
 
     /// Does nothing if another kind of entry is there.
-    pub(in crate::release) fn give_permissions(&mut self, path: &[u8], entry: &Entry) -> io::Result<()> {
+    pub(in crate::release) fn give_permissions(&mut self, path: &[u8], entry: &TreeEntry) -> io::Result<()> {
         let Some(file) = self.root.open(path)? else { return Ok(()) };
         let found = file.metadata()?;
         let same_kind = (found.is_dir(), found.is_file())
@@ -132,7 +132,12 @@ impl Writer {
     }
 
     /// Writes a file or link so that it appears whole, in the place of any that is there. It keeps the attributes of that one.
-    pub(in crate::release) fn write(&mut self, path: &[u8], entry: &Entry, bytes: &[u8]) -> io::Result<()> {
+    pub(in crate::release) fn write(
+        &mut self,
+        path: &[u8],
+        entry: &TreeEntry,
+        bytes: &[u8],
+    ) -> io::Result<()> {
         let (place, partial) = (self.place(path)?, Place { name: PARTIAL.to_vec(), ..self.place(path)? });
         crate::release::remove(&partial.path())?;
         if let Content::Link(target) = &entry.content {
@@ -147,7 +152,7 @@ impl Writer {
         });
         let mut attributes = read::attributes(like.as_ref().unwrap_or(&new))?;
         attributes.remove(b"security.capability".as_slice());
-        set_permissions_of(&new, &Entry { attributes, ..entry.clone() })?;
+        set_permissions_of(&new, &TreeEntry { attributes, ..entry.clone() })?;
         flush(&new)?;
         platform::rename(partial.path(), place.path()).map_err(self.root.about(path))
     }

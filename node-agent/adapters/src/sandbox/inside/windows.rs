@@ -9,9 +9,9 @@ pub fn enter(_dir: &Path) -> io::Result<Apart> {
 }
 
 /// There are none.
-pub enum Doors {}
+pub enum Forwarders {}
 
-impl Doors {
+impl Forwarders {
     /// Never comes to this.
     pub fn cut(&self) {
         match *self {}
@@ -19,7 +19,7 @@ impl Doors {
 }
 
 /// Never comes to this.
-pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<Doors> {
+pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<Forwarders> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -3,7 +3,7 @@
 //! application by `exec`. So there is no moment in which the application runs unrecorded. The agent learns of the `exec`
 //! by the end of a pipe that closes with it.
 
-use super::{Application, Record, SERVICE_MARK};
+use super::{DetachedApplication, SERVICE_MARK, StartRecord};
 use crate::{
     clock,
     code::HostCode,
@@ -31,7 +31,7 @@ const START_LIMIT: Duration = Duration::from_secs(15);
 const COMPLAINT_MAX: u64 = 4096;
 
 /// Starts the application and waits for its `exec`.
-pub async fn start(program: &Path, application: &Application) -> Result<(), Failure> {
+pub async fn start(program: &Path, application: &DetachedApplication) -> Result<(), Failure> {
     let failed = |text: String| HostCode::ServiceNotStarted.failure(text);
     let io = |what: &str| {
         let what = what.to_owned();
@@ -98,7 +98,7 @@ fn prepare() -> io::Result<std::process::Command> {
     if !line.ends_with(b"\n") {
         return Err(io::Error::other("the agent exited before it sent the job"));
     }
-    let job: Application = serde_json::from_slice(&line)
+    let job: DetachedApplication = serde_json::from_slice(&line)
         .map_err(|e| io::Error::other(format!("the job, byte {}", e.column())))?;
     rustix::process::setsid()?;
     let context = |what: &str, e: &dyn std::fmt::Display| io::Error::other(format!("{what}: {e}"));
@@ -114,7 +114,8 @@ fn prepare() -> io::Result<std::process::Command> {
         .open(job.record.with_extension("lock"))?;
     rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)
         .map_err(|e| context("another start is under way", &io::Error::from(e)))?;
-    let earlier: Option<Record> = spool::read_json(&job.record).map_err(|e| context("the record", &e))?;
+    let earlier: Option<StartRecord> =
+        spool::read_json(&job.record).map_err(|e| context("the record", &e))?;
     if let Some(earlier) = earlier.filter(|r| r.leader.lives()) {
         return Err(io::Error::other(format!("it is already running as process {}", earlier.leader.pid)));
     }
@@ -129,7 +130,7 @@ fn prepare() -> io::Result<std::process::Command> {
             command.stdout(log.try_clone()?).stderr(log)
         }
     };
-    let record = Record {
+    let record = StartRecord {
         form: 1,
         leader: proc::identity(std::process::id())?,
         mark,

@@ -1,6 +1,6 @@
 //! On Windows an application is a service, and its service manager starts it.
 
-use super::Application;
+use super::DetachedApplication;
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use std::{io, path::Path};
@@ -8,7 +8,7 @@ use std::{io, path::Path};
 const WHY: &str = "on Windows an application is started as a service; name it under windows.services";
 
 /// Refuses.
-pub async fn start(_program: &Path, _application: &Application) -> Result<(), Failure> {
+pub async fn start(_program: &Path, _application: &DetachedApplication) -> Result<(), Failure> {
     Err(HostCode::ServiceNotStarted.failure(WHY))
 }
 

@@ -10,7 +10,7 @@ async fn values(list: &str, value: &str) -> Result<BTreeMap<String, String>, Fai
     let ran = run(&["reg.exe", "query", &format!(r"HKLM\{list}"), "/s", "/v", value]).await?;
     // So it ends where it finds nothing.
     if ran.end != End::Exited(1) {
-        ran.judge("reg.exe query", &[])?;
+        ran.check_exit("reg.exe query", &[])?;
     }
     let (mut all, mut key) = (BTreeMap::new(), "");
     for line in ran.stdout.lines() {

@@ -17,13 +17,13 @@ fn is_unknown(output: &str) -> bool {
 pub async fn key(name: &str) -> Result<Option<String>, Failure> {
     let asked = run(&[SC, "query", name]).await?;
     if !is_unknown(&asked.stdout) {
-        return asked.judge(&format!("{SC} query {name}"), &[]).map(|()| Some(name.to_owned()));
+        return asked.check_exit(&format!("{SC} query {name}"), &[]).map(|()| Some(name.to_owned()));
     }
     let asked = run(&[SC, "getkeyname", name]).await?;
     if is_unknown(&asked.stdout) {
         return Ok(None);
     }
-    asked.judge(&format!("{SC} getkeyname {name}"), &[])?;
+    asked.check_exit(&format!("{SC} getkeyname {name}"), &[])?;
     let key = asked.stdout.split_once('=').map(|(_, key)| key.trim().to_owned());
     key.map(Some).ok_or_else(|| HostCode::ServiceUnknown.failure(format!("{SC} names no key for {name}")))
 }

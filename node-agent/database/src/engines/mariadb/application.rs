@@ -2,7 +2,7 @@
 
 use super::{
     Maria, MariaDb, grants, handover, mysql, principals::accounts, privileges::owners_taken,
-    session::Session, sql,
+    session::MariadbSession, sql,
 };
 use crate::{
     Answer, DatabaseCode, acts::Reach as _, advisory::logins::Logins as _, lockout::login::is_temporary,
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 pub(super) const OWNS: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "EXECUTE", "TRIGGER"];
 
 impl MariaDb {
-    pub(super) async fn lend(&self, session: &Session, work: &Work, login: &str) -> Answer<()> {
+    pub(super) async fn lend(&self, session: &MariadbSession, work: &Work, login: &str) -> Answer<()> {
         let taken = owners_taken(session, &work.cluster, &self.spec.name).await?;
         if let Ok(application) = account(session, &self.spec, taken).await? {
             if self.spec.access.superuser().is_some() {
@@ -54,7 +54,12 @@ impl MariaDb {
 
     /// Lets a trial's login authenticate as the temporary login of the upgrade will.
     #[cfg(unix)]
-    pub(super) async fn copy_plugin(&self, session: &Session, login: &str, verifier: &str) -> Answer<()> {
+    pub(super) async fn copy_plugin(
+        &self,
+        session: &MariadbSession,
+        login: &str,
+        verifier: &str,
+    ) -> Answer<()> {
         let Ok(application) = account(session, &self.spec, Vec::new()).await? else { return Ok(()) };
         if session.is_mysql() {
             mysql::accounts::copy_plugin(session, &application, login, verifier).await?;
@@ -62,7 +67,7 @@ impl MariaDb {
         copy_need_for_tls(session, &application, login).await
     }
 
-    pub(super) async fn retire(&self, session: &Session, logins: &[String]) -> Answer<()> {
+    pub(super) async fn retire(&self, session: &MariadbSession, logins: &[String]) -> Answer<()> {
         for login in logins {
             // Gone, or still in use by a first start.
             if Maria::is_off(session, login).await? != Some(true) {
@@ -90,7 +95,7 @@ impl MariaDb {
     }
 
     /// For `check`: to whom the objects of a migration will belong.
-    pub(super) async fn heir(&self, session: &Session) -> Answer<String> {
+    pub(super) async fn heir(&self, session: &MariadbSession) -> Answer<String> {
         match account(session, &self.spec, Vec::new()).await? {
             Ok([user, host]) if session.is_mysql() => Ok(format!(
                 "{user}@{host} will own the views and events that a migration creates, a locked temporary login its routines and triggers"
@@ -110,7 +115,7 @@ impl MariaDb {
 /// Login and host of that account: the one that the cluster file names, else the only one that fits. The error says why there is
 /// none. `taken` are further candidates, whose privileges the lockout holds.
 async fn account(
-    session: &Session,
+    session: &MariadbSession,
     spec: &DatabaseSpec,
     taken: Vec<[String; 2]>,
 ) -> Answer<Result<[String; 2], String>> {
@@ -152,7 +157,7 @@ async fn account(
 }
 
 /// Makes `login` require TLS if the application's account does.
-async fn copy_need_for_tls(session: &Session, application: &[String; 2], login: &str) -> Answer<()> {
+async fn copy_need_for_tls(session: &MariadbSession, application: &[String; 2], login: &str) -> Answer<()> {
     let [user, host] = application.each_ref().map(|text| sql::literal(text));
     let needs =
         format!("select count(*) from mysql.user where user = {user} and host = {host} and ssl_type <> ''");

@@ -7,13 +7,13 @@ use super::{
     privileges,
     restore::{drop_database, end_own_sessions, made_with},
     server_copy::ServerCopy,
-    session::Session,
+    session::MariadbSession,
     sql, writes,
 };
 use crate::{
     Answer, DatabaseCode,
     acts::{Copies, Made, Proven, Reach as _, no_copy},
-    backup::{dump_of_copy::Make, manifest::Proof, set::BackupSet, space},
+    backup::{dump_of_copy::Make, manifest::BackupVerification, set::BackupSet, space},
     shared::purpose::Purpose,
 };
 use async_trait::async_trait;
@@ -112,7 +112,7 @@ impl Copies for MariaDb {
         if copy.places(session).await?.iter().any(|place| *place != copy.database) {
             return Ok(());
         }
-        copy.holder(session).await?;
+        copy.current_database(session).await?;
         // That has shown every write, unless the server has forgotten some.
         if !copy.counted_since.is_empty() && copy.counted_since == writes::memory(session).await? {
             return Ok(());
@@ -132,7 +132,7 @@ impl Copies for MariaDb {
     async fn dump_copy(
         &self,
         found: &Found,
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
         directory: &Path,
         scratch: &str,
     ) -> Answer<(Make, Proven)> {
@@ -147,7 +147,7 @@ impl MariaDb {
     }
 }
 
-pub(super) async fn size_of(session: &Session, database: &str) -> Answer<u64> {
+pub(super) async fn size_of(session: &MariadbSession, database: &str) -> Answer<u64> {
     let size = session.value(&(session.flavor().system_views(SIZE) + &sql::literal(database))).await?;
     size.parse()
         .map_err(|_| DatabaseCode::QueryShape.refuse(format!("the database size is not a number: {size}")))

@@ -11,13 +11,13 @@ use crate::{
     acts::repair::{forget_attempt, row},
     lockout::{
         captured::CapturedLogins,
-        ledger::{DoorRow, GrantRow},
+        fencing_table::{GrantRow, LockoutRow},
         login::login_name,
     },
     shared::shell::{first_instance, word},
 };
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, WayBack},
+    cluster::{BackupMethod, DatabaseSpec},
     ids::{DatabaseName, Token},
 };
 
@@ -108,7 +108,7 @@ pub fn backup(spec: &DatabaseSpec, set: &str) -> Vec<String> {
 }
 
 /// Everybody out.
-pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
+pub fn lock_out(spec: &DatabaseSpec) -> Vec<String> {
     let mut lines = sessions(spec);
     lines.push("# for every account of the application, then for every session of it:".to_owned());
     lines.push(ask(spec, "", "alter user 'LOGIN'@'HOST' account lock"));
@@ -156,7 +156,7 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
 }
 
 /// Takes the way in of a grant's holder away.
-pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
+pub fn lock_out_migration(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
     let mut lines = password(spec);
     match login_name(name, token) {
         Ok(login) => {
@@ -228,7 +228,7 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
         let options = loading(Flavor::declared(spec)).map(word).join(" ");
         format!("cat {} | {client} {options} -D {}", files.join(" "), word(live))
     };
-    if matches!(spec.way_back, WayBack::Tablespaces { .. }) {
+    if matches!(spec.backup_method, BackupMethod::Tablespaces { .. }) {
         let moves = "select concat('rename table `COPY`.`', table_name, '` to `', table_name, '`;') \
                      from information_schema.tables where table_schema = 'COPY'";
         lines.extend([
@@ -258,12 +258,12 @@ pub(super) fn remove_login(spec: &DatabaseSpec, attempt: &GrantRow, login: &str)
 }
 
 /// The command that ends a lockout outside of a rollout.
-pub(super) fn unlock(name: &DatabaseName, spec: &DatabaseSpec, door: &DoorRow) -> Answer<String> {
-    let mut commands = open(spec, name, Some(&door.captured));
+pub(super) fn unlock(name: &DatabaseName, spec: &DatabaseSpec, lockout: &LockoutRow) -> Answer<String> {
+    let mut commands = open(spec, name, Some(&lockout.captured));
     commands.retain(|line| !line.starts_with('#'));
-    let row = row(&sql::literal(&door.group.0), door.token);
+    let row = row(&sql::literal(&lockout.group.0), lockout.token);
     commands.push(ask(spec, "lockkeeper", &format!("update door_1 set state = 'open' {row}")));
-    let (database, group) = (sql::literal(&spec.name), sql::literal(&door.group.0));
+    let (database, group) = (sql::literal(&spec.name), sql::literal(&lockout.group.0));
     let forget = format!("delete from taken_1 where name = {database} and grp = {group}");
     // That table exists only once a privilege was revoked.
     commands.push(format!("({} 2>/dev/null || true)", ask(spec, "lockkeeper", &forget)));

@@ -1,6 +1,6 @@
 //! Writes by login: MariaDB counts them while `userstat` is on, and MySQL in its performance schema.
 
-use super::{session::Session, sql, writes::STARTED};
+use super::{session::MariadbSession, sql, writes::STARTED};
 use crate::{
     Answer,
     advisory::{Counting, LoginActivity},
@@ -37,13 +37,13 @@ const BUSY: &str = "
     left join information_schema.innodb_trx t on t.trx_mysql_thread_id = p.id
     where p.user in ({logins}) and (t.trx_rows_modified > 0 or p.command not in ('Sleep', 'Binlog Dump', 'Binlog Dump GTID'))";
 
-async fn is_counting(session: &Session) -> Answer<bool> {
+async fn is_counting(session: &MariadbSession) -> Answer<bool> {
     let answer = session.try_rows(session.flavor().pick("select @@userstat", MYSQL_COUNTS)).await?;
     Ok(answer.is_ok_and(|rows| rows == [[Some("1".to_owned())]]))
 }
 
 /// Changes nothing: setting the present value only asks whether we may.
-pub(super) async fn counting(session: &Session) -> Answer<Counting> {
+pub(super) async fn counting(session: &MariadbSession) -> Answer<Counting> {
     Ok(if is_counting(session).await? {
         Counting::On
     } else if !session.is_mysql() && session.try_rows("set global userstat = @@userstat").await?.is_ok() {
@@ -54,7 +54,10 @@ pub(super) async fn counting(session: &Session) -> Answer<Counting> {
 }
 
 /// None if the server does not count.
-pub(super) async fn activity(session: &Session, logins: &BTreeSet<String>) -> Answer<Option<LoginActivity>> {
+pub(super) async fn activity(
+    session: &MariadbSession,
+    logins: &BTreeSet<String>,
+) -> Answer<Option<LoginActivity>> {
     if !is_counting(session).await? {
         return Ok(None);
     }

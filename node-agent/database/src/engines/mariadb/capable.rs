@@ -7,13 +7,13 @@ use super::{
     managed, marks, mysql,
     principals::{Lockout, harmed},
     restore::drop_database,
-    session::Session,
+    session::MariadbSession,
     sql,
 };
 use crate::{
     Answer, DatabaseCode, Refusal,
     acts::{Checks, Dialect as _, Reach},
-    advisory::{ledger::Ledger as _, logins::Logins as _, session::Protocol as _},
+    advisory::{fencing_table::FencingTable as _, logins::Logins as _, session::Protocol as _},
     backup::space,
     lockout::{captured::CapturedLogins, native, principals::no_superusers},
     self_test::{
@@ -170,7 +170,7 @@ impl MariaDb {
         granted.map(|()| LOGIN_MADE.to_owned())
     }
 
-    async fn make_mysql_login(&self, session: &Session) -> Answer<String> {
+    async fn make_mysql_login(&self, session: &MariadbSession) -> Answer<String> {
         mysql::accounts::check_name(&self.name)?;
         let login = format!("{PREFIX}{:016x}", rand::random::<u64>());
         let verifier = mysql::password::verifier(&format!("{:x}", rand::random::<u128>()).into());
@@ -248,7 +248,7 @@ impl MariaDb {
     }
 }
 
-async fn drop_login(session: &Session, login: &str) -> Answer<()> {
+async fn drop_login(session: &MariadbSession, login: &str) -> Answer<()> {
     session.run(&format!("drop user if exists {}", sql::account(login))).await
 }
 
@@ -265,7 +265,7 @@ pub(super) fn check_names() -> (String, String) {
 
 /// Creates these databases for a `check`, and drops them again whatever happens.
 pub(super) async fn in_databases(
-    session: &Session,
+    session: &MariadbSession,
     names: [&str; 2],
     check: impl Future<Output = Answer<String>>,
 ) -> Answer<String> {
@@ -285,7 +285,7 @@ pub(super) async fn in_databases(
 }
 
 /// When a table falls out of the cache, the server forgets when it was written, and a good backup is called stale.
-async fn see_writes(session: &Session) -> Answer<String> {
+async fn see_writes(session: &MariadbSession) -> Answer<String> {
     let found = session.texts::<2>(&session.flavor().system_views(TABLES)).await?;
     let numbers = found.first().map(|row| row.each_ref().map(|text| text.parse::<u64>().unwrap_or_default()));
     match numbers {

@@ -6,7 +6,7 @@ use super::{
     Maria,
     inventory::Shown,
     programs::without_database,
-    session::Session,
+    session::MariadbSession,
     sql,
     tables::{self, exact_defaults},
 };
@@ -44,7 +44,7 @@ const OLD_FORMAT: &str = " /* mariadb-5.3 */";
 const READ_ONLY: u32 = 1792;
 
 /// Every object of the session's database, and statements for the defaults that the server prints with too few digits.
-async fn shown(session: &Session) -> Answer<(Vec<Shown>, Vec<String>)> {
+async fn shown(session: &MariadbSession) -> Answer<(Vec<Shown>, Vec<String>)> {
     let mut objects = Vec::new();
     for [kind, name] in session.texts::<2>(OBJECTS).await? {
         let show = format!("show create {kind} {}", sql::name(&name));
@@ -67,7 +67,7 @@ async fn shown(session: &Session) -> Answer<(Vec<Shown>, Vec<String>)> {
 }
 
 /// A digest of the first and last rows of each of these tables.
-async fn samples(session: &Session, sampled: &[String]) -> Answer<Vec<(String, String)>> {
+async fn samples(session: &MariadbSession, sampled: &[String]) -> Answer<Vec<(String, String)>> {
     let mut all = Vec::new();
     if sampled.is_empty() {
         return Ok(all);
@@ -89,7 +89,7 @@ async fn samples(session: &Session, sampled: &[String]) -> Answer<Vec<(String, S
 #[async_trait]
 impl Catalog for Maria {
     /// Reads what the session's database is made of.
-    async fn description(session: &Session) -> Answer<Description> {
+    async fn description(session: &MariadbSession) -> Answer<Description> {
         let (objects, mut lines) = shown(session).await?;
         lines.extend(objects.iter().map(Shown::line));
         lines.sort_unstable();
@@ -97,7 +97,7 @@ impl Catalog for Maria {
         Ok(Description::new(BTreeMap::from([("defaults", defaults), ("object", lines)])))
     }
 
-    async fn inventory(session: &Session) -> Answer<Inventory> {
+    async fn inventory(session: &MariadbSession) -> Answer<Inventory> {
         let (objects, exact) = shown(session).await?;
         let mut inventory = Inventory::default();
         computing(|| objects.iter().for_each(|object| object.add_to(&mut inventory, session.flavor())));
@@ -117,7 +117,7 @@ impl Catalog for Maria {
 
     /// Reads every row of the session's database. The server's own checksum does not depend on the rows' order; its 32 bits a
     /// table find what went wrong by accident, and the set's BLAKE3 is against everything else.
-    async fn rows(session: &Session, sampled: &[String]) -> Answer<Rows> {
+    async fn rows(session: &MariadbSession, sampled: &[String]) -> Answer<Rows> {
         let tables = "select table_name from information_schema.tables where table_schema = database() \
                       and table_type <> 'VIEW' order by 1, binary table_name";
         let mut all = samples(session, sampled).await?;
@@ -142,12 +142,13 @@ impl Catalog for Maria {
         without_database(&line).split('\n').map(without_old_format).collect::<Vec<_>>().join("\n")
     }
 
-    async fn values(session: &Session, sampled: &[String]) -> Answer<Option<Rows>> {
+    async fn values(session: &MariadbSession, sampled: &[String]) -> Answer<Option<Rows>> {
         let mut all = samples(session, sampled).await?;
         let database = session.value("select database()").await?;
         let rounded = super::galera::rounded_sequences(session).await?;
-        let is_read =
-            |table: &tables::Table| !rounded.contains(&table.name) && !sampled.contains(&table.name);
+        let is_read = |table: &tables::ApplicationTable| {
+            !rounded.contains(&table.name) && !sampled.contains(&table.name)
+        };
         for table in tables::all(session, &database).await?.into_iter().filter(is_read) {
             let [count, sum] =
                 session.texts::<2>(&table.digest()).await?.into_iter().next().unwrap_or_default();

@@ -14,7 +14,7 @@ use super::{
     references::TIES,
     relay::{asks_of, pass},
     restore::{drop_database, made_as, made_with},
-    session::Session,
+    session::MariadbSession,
     sql, tables, writes,
 };
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
         add_rows,
         disks::numbers,
         loaded, outline, random,
-        relay::{self, ClientTls, Refused, Route},
+        relay::{self, ClientTls, RelayRefusals, Route},
         throttle::{Rate, Throttle},
     },
 };
@@ -254,7 +254,7 @@ impl Copier for MariaDb {
             live: self.spec.name.clone(),
             copy: login.user.clone(),
             login: login.user.clone(),
-            refused: Refused::default(),
+            refused: RelayRefusals::default(),
             admits_application: Arc::default(),
             tls: ClientTls::default(),
         });
@@ -326,7 +326,7 @@ impl MariaDb {
     }
 
     /// Removes what trials of this database left. An account has no comment, so its database stands for it and goes last.
-    async fn sweep_trials(&self, session: &Session) -> Answer<()> {
+    async fn sweep_trials(&self, session: &MariadbSession) -> Answer<()> {
         let left = format!(
             "select schema_name from information_schema.schemata where schema_name regexp '^lk_trial_' and {}",
             marks::condition(session, &self.trial_mark())
@@ -431,7 +431,7 @@ impl MariaDb {
 
     /// A dump leaves out a row format that was the default, and limits such as that of a row's size depend on it. Returns
     /// what still differs.
-    async fn match_row_formats(&self, session: &Session, copy: &str) -> Answer<Vec<String>> {
+    async fn match_row_formats(&self, session: &MariadbSession, copy: &str) -> Answer<Vec<String>> {
         let copied = session.texts::<2>(&sql::about(ROW_FORMATS, copy)).await?;
         let copied: BTreeMap<String, String> = copied.into_iter().map(Into::into).collect();
         let mut differing = session.texts::<2>(&sql::about(ROW_FORMATS, &self.spec.name)).await?;
@@ -455,7 +455,7 @@ impl MariaDb {
     }
 
     /// Cuts what still leads from the copy to the live database, and lets its login in; or tells why that would not be safe.
-    async fn hand_over(&self, session: &Session, copy: &str) -> Answer<Option<String>> {
+    async fn hand_over(&self, session: &MariadbSession, copy: &str) -> Answer<Option<String>> {
         let live = self.spec.name.as_str();
         let others = sql::about(OTHERS, copy).replace("{account}", &sql::literal(&format!("{copy}@%")));
         if let Some(other) = session.column(&others).await?.first() {

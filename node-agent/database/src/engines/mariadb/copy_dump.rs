@@ -6,7 +6,7 @@ use super::{
     dump::{ActingAs, FILES},
     restore::drop_database,
     server_copy::ServerCopy,
-    session::Session,
+    session::MariadbSession,
     tables,
 };
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
     acts::Proven,
     backup::{
         dump_of_copy::Make,
-        manifest::{COPY, Proof},
+        manifest::{BackupVerification, COPY},
         set::{BackupSet, place},
         space,
     },
@@ -29,7 +29,7 @@ pub(super) const CHECKSUMS: &str = "checksums";
 pub(super) type Checksums = BTreeMap<String, String>;
 
 /// Those of some tables of the session's database.
-pub(super) async fn checksums(session: &Session, of: &[String]) -> Answer<Checksums> {
+pub(super) async fn checksums(session: &MariadbSession, of: &[String]) -> Answer<Checksums> {
     let database = session.value("select database()").await?;
     let mut all = Checksums::new();
     for table in tables::all(session, &database).await?.into_iter().filter(|table| of.contains(&table.name)) {
@@ -68,12 +68,12 @@ impl MariaDb {
         &self,
         found: &Found,
         copy: &ServerCopy,
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
         (directory, scratch): (&Path, &str),
     ) -> Answer<(Make, Proven)> {
         let (session, group) = (&found.server.session, &set.manifest.cluster);
         self.sweep_scratch(session, group).await?;
-        if copy.holder(session).await? != copy.database {
+        if copy.current_database(session).await? != copy.database {
             return Err(DatabaseCode::BackupDamaged
                 .refuse(format!("tables of the copy {} were moved", copy.database)));
         }

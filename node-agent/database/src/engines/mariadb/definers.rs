@@ -8,7 +8,7 @@ use super::{
     dump::FILES,
     inventory::{DEFINER, definer},
     programs::regex,
-    session::Session,
+    session::MariadbSession,
     sql,
     tokens::unquoted,
 };
@@ -48,7 +48,7 @@ fn is_function(head: &Captures<'_>) -> bool {
 
 /// The views and functions of a dump for the database `copy`. Creates the account of the functions, if there are any.
 pub(super) async fn for_a_copy(
-    session: &Session,
+    session: &MariadbSession,
     spec: &DatabaseSpec,
     copy: &str,
     dump: &[u8],
@@ -69,7 +69,7 @@ pub(super) async fn for_a_copy(
 }
 
 /// Drops that account, if `copy` has one.
-pub(super) async fn forget(session: &Session, copy: &str) -> Answer<()> {
+pub(super) async fn forget(session: &MariadbSession, copy: &str) -> Answer<()> {
     let login = stand_in(copy);
     match Maria::is_off(session, &login).await? {
         Some(_) => session.run(&format!("drop user if exists {}", sql::account(&login))).await,
@@ -82,7 +82,7 @@ pub(super) struct Definers(BTreeMap<String, String>);
 
 impl Definers {
     /// Of the dump in `directory`, which the session's account loads into `copy`.
-    pub(super) async fn of(session: &Session, directory: &Path, copy: &str) -> Answer<Self> {
+    pub(super) async fn of(session: &MariadbSession, directory: &Path, copy: &str) -> Answer<Self> {
         let account = session.value("select current_user()").await?;
         let (user, host) = account.rsplit_once('@').unwrap_or((&account, ""));
         let administrator = format!("{}@{}", sql::name(user), sql::name(host));
@@ -109,7 +109,7 @@ impl Definers {
 }
 
 /// Refuses views that a copy would take and the live database would not: their definer may not run a function that they call.
-pub(super) async fn can_be_made_again(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn can_be_made_again(session: &MariadbSession, database: &str) -> Answer<()> {
     for view in session.column(&sql::about(CALLING, database)).await? {
         let columns = format!("select * from {}.{} limit 0", sql::name(database), sql::name(&view));
         if session.try_rows(&columns).await? == Err(UNUSABLE) {

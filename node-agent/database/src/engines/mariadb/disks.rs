@@ -1,6 +1,6 @@
 //! Where a trial takes room on a MariaDB server, and how much.
 
-use super::{Found, MariaDb, session::Session};
+use super::{Found, MariaDb, session::MariadbSession};
 use crate::{
     Answer, DatabaseCode, Disks,
     acts::Reach as _,
@@ -43,7 +43,7 @@ struct Files {
     logs: bool,
 }
 
-async fn files(session: &Session) -> Answer<Files> {
+async fn files(session: &MariadbSession) -> Answer<Files> {
     let Some([host, data, sorted, log]) = session.texts::<4>(FILES_AT).await?.pop() else {
         return Err(DatabaseCode::QueryShape.refuse("the server does not report where its files are"));
     };
@@ -57,12 +57,12 @@ async fn files(session: &Session) -> Answer<Files> {
 }
 
 /// The directories that grow with a copy; none if they are not this host's.
-pub(super) async fn places(session: &Session) -> Answer<Vec<PathBuf>> {
+pub(super) async fn places(session: &MariadbSession) -> Answer<Vec<PathBuf>> {
     Ok(files(session).await?.here)
 }
 
 /// Refuses where the server runs on this host and has no room for the copy. Of another host's disk it tells nothing.
-pub(super) async fn server_room(session: &Session, bytes: u64) -> Answer<()> {
+pub(super) async fn server_room(session: &MariadbSession, bytes: u64) -> Answer<()> {
     let Files { here, logs } = files(session).await?;
     here.first().map_or(Ok(()), |data| space::enough(data, bytes.saturating_mul(if logs { 2 } else { 1 })))
 }
@@ -79,7 +79,7 @@ impl Gauge for Found {
 
 /// MariaDB lists its mounts to a login with the FILE privilege, if the site has installed the plugin DISKS.
 struct DisksPlugin {
-    session: Session,
+    session: MariadbSession,
     /// Size of the live database.
     bytes: u64,
 }

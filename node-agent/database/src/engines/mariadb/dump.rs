@@ -7,9 +7,9 @@ use super::{
     capable::place,
     definers,
     programs::for_any_database,
-    session::Session,
+    session::MariadbSession,
     sql,
-    tables::{self, Table, exact_defaults, keeps_history},
+    tables::{self, ApplicationTable, exact_defaults, keeps_history},
 };
 use crate::{
     Answer, DatabaseCode, ProgramRun, Refusal,
@@ -107,7 +107,7 @@ impl MariaDb {
             Content::WithoutRowsOf(tables) => (true, BTreeSet::from_iter(tables)),
             Content::InUse | Content::Structure => (false, BTreeSet::new()),
         };
-        let rounded: Vec<&Table> = all
+        let rounded: Vec<&ApplicationTable> = all
             .iter()
             .filter(|table| exact && table.is_rounded() && !rowless.contains(&table.name))
             .collect();
@@ -169,7 +169,7 @@ impl MariaDb {
         found: &Found,
         directory: &Path,
         name: &str,
-        table: &Table,
+        table: &ApplicationTable,
         more: &[&str],
     ) -> Answer<()> {
         let part = directory.join("rows.part");
@@ -359,7 +359,7 @@ fn without_rows(said: &str) -> &str {
 }
 
 /// A server hangs up on a statement that is longer than it takes, and the program tells no more than that.
-async fn with_limit(session: &Session, refusal: Refusal) -> Refusal {
+async fn with_limit(session: &MariadbSession, refusal: Refusal) -> Refusal {
     if !["ERROR 1153 ", "ERROR 2006 ", "ERROR 2013 "].iter().any(|code| refusal.text.contains(code)) {
         return refusal;
     }

@@ -1,6 +1,6 @@
 //! MariaDB and MySQL share one adapter. A session knows which of them it talks to from the server's version.
 
-use super::session::Session;
+use super::session::MariadbSession;
 use crate::{Answer, DatabaseCode, shared::instance::Instance};
 use lockkeeper_core::cluster::{DatabaseSpec, Engine};
 
@@ -79,7 +79,7 @@ impl Flavor {
     }
 }
 
-impl Session {
+impl MariadbSession {
     /// What the server is.
     pub(super) fn flavor(&self) -> Flavor {
         Flavor::of_version(self.version())

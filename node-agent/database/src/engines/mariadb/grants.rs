@@ -1,6 +1,6 @@
 //! Gives a temporary login the privileges of the application's account.
 
-use super::{privileges::principal, session::Session, sql, tokens};
+use super::{privileges::principal, session::MariadbSession, sql, tokens};
 use crate::Answer;
 use lockkeeper_core::cluster::DatabaseSpec;
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ fn reading(grant: &str) -> Option<String> {
     (!kept.is_empty()).then(|| format!("GRANT {} {object}", kept.join(", ")))
 }
 
-async fn give(session: &Session, grant: &str, to: &str) -> Answer<()> {
+async fn give(session: &MariadbSession, grant: &str, to: &str) -> Answer<()> {
     // Such as a privilege on a table that is gone. The migration may well do without.
     if let Err(error) = session.try_rows(&format!("{grant} TO {to}")).await? {
         tracing::warn!(grant, error, "the temporary login does not get this privilege of the application");
@@ -35,7 +35,11 @@ async fn give(session: &Session, grant: &str, to: &str) -> Answer<()> {
 }
 
 /// For a migration: what the account and its roles may do, except writing. The roles themselves could write.
-pub(super) async fn copy_reading(session: &Session, [user, host]: &[String; 2], login: &str) -> Answer<()> {
+pub(super) async fn copy_reading(
+    session: &MariadbSession,
+    [user, host]: &[String; 2],
+    login: &str,
+) -> Answer<()> {
     let to = sql::account(login);
     let (mut due, mut seen) = (vec![principal(user, host)], BTreeSet::new());
     while let Some(grantee) = due.pop() {
@@ -72,7 +76,7 @@ pub(super) async fn copy_reading(session: &Session, [user, host]: &[String; 2], 
 
 /// All privileges and roles of the account, also those on other databases.
 pub(super) async fn copy_all(
-    session: &Session,
+    session: &MariadbSession,
     spec: &DatabaseSpec,
     [user, host]: &[String; 2],
     login: &str,

@@ -4,7 +4,7 @@
 //! Each is replaced by one statement, under the settings that it was created with, so the work can be repeated after a crash.
 //! MySQL has no such statement for routines and triggers, so they keep the temporary login, locked, as their definer.
 
-use super::{programs::regex, session::Session, sql};
+use super::{programs::regex, session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode};
 use regex::bytes::Regex;
 use std::sync::LazyLock;
@@ -31,7 +31,11 @@ static HEAD: LazyLock<Regex> = LazyLock::new(|| {
 static EACH_ROW: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)\bFOR\s+EACH\s+ROW\b"));
 
 /// Makes `heir` the definer of all that `login` defines in the session's database. Changes the session's settings.
-pub(super) async fn hand_over(session: &Session, login: &str, [user, host]: &[String; 2]) -> Answer<()> {
+pub(super) async fn hand_over(
+    session: &MariadbSession,
+    login: &str,
+    [user, host]: &[String; 2],
+) -> Answer<()> {
     let heir = format!("{}@{}", sql::name(user), sql::name(host));
     let mut scripts = Vec::new();
     for [kind, name, next] in
@@ -73,7 +77,7 @@ pub(super) async fn hand_over(session: &Session, login: &str, [user, host]: &[St
 }
 
 /// MySQL's ALTER EVENT needs one clause besides the definer, so it gets one that changes nothing. It stores the session's character set.
-async fn hand_over_event(session: &Session, name: &str, heir: &str) -> Answer<()> {
+async fn hand_over_event(session: &MariadbSession, name: &str, heir: &str) -> Answer<()> {
     let event = format!(
         "select on_completion, character_set_client, collation_connection from information_schema.events
          where event_schema = database() and event_name = {}",

@@ -168,12 +168,12 @@ pub(super) fn definer(kind: &str, name: &str, clause: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lockkeeper_core::inventory::Verdict;
+    use lockkeeper_core::inventory::InventoryVerdict;
 
     const TABLE: &str = "CREATE TABLE `t` (\n  `a` time DEFAULT NULL COMMENT 'x /* y */',\n  `b` int(11) DEFAULT (1 + 1),\n  \
                          KEY `k` (`a`),\n  KEY `l` (`b`)\n) ENGINE=InnoDB AUTO_INCREMENT=5 DEFAULT CHARSET=utf8mb4 ROW_FORMAT=DYNAMIC";
 
-    fn verdict(from: &str, to: &str) -> Verdict {
+    fn verdict(from: &str, to: &str) -> InventoryVerdict {
         assert!(TABLE.contains(from));
         let [live, copy] = [TABLE.to_owned(), TABLE.replace(from, to)].map(|text| {
             let mut inventory = Inventory::default();
@@ -190,7 +190,7 @@ mod tests {
             ("time", "time /* mariadb-5.3 */"),
             ("`k` (`a`),\n  KEY `l` (`b`)", "`l` (`b`),\n  KEY `k` (`a`)"),
         ] {
-            assert_eq!(verdict(from, to), Verdict::Same(Vec::new()), "{to}");
+            assert_eq!(verdict(from, to), InventoryVerdict::Same(Vec::new()), "{to}");
         }
         for (from, to) in [
             ("time", "date"),
@@ -200,10 +200,10 @@ mod tests {
             ("utf8mb4", "latin1"),
             (" DEFAULT (1 + 1)", ""),
         ] {
-            assert!(matches!(verdict(from, to), Verdict::Differs(_)), "{to}");
+            assert!(matches!(verdict(from, to), InventoryVerdict::Differs(_)), "{to}");
         }
         for (from, to) in [("1 + 1", "2"), ("DYNAMIC", "COMPACT"), ("DYNAMIC", "DYNAMIC `NEW`='1'")] {
-            assert!(matches!(verdict(from, to), Verdict::Unclassified(_)), "{to}");
+            assert!(matches!(verdict(from, to), InventoryVerdict::Unclassified(_)), "{to}");
         }
     }
 }

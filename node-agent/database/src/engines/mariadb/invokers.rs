@@ -1,7 +1,7 @@
 //! Code of the application that runs with its caller's rights. A session cannot give up its privileges, and the server evaluates parts of
 //! a view even to describe, dump or create it. So queries are kept from such code, and `check` names the views that remain.
 
-use super::{session::Session, sql};
+use super::{session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode};
 
 /// Routines and views with SQL SECURITY INVOKER. Neither this nor the next query opens a view.
@@ -18,7 +18,7 @@ const VIEWS: &str = "
     order by 1 limit 6";
 
 /// Refuses an operator's query that names one of them.
-pub(super) async fn not_in(session: &Session, database: &str, query: &str) -> Answer<()> {
+pub(super) async fn not_in(session: &MariadbSession, database: &str, query: &str) -> Answer<()> {
     let invokers = session.texts::<2>(&sql::about(INVOKERS, database)).await?;
     match invokers.iter().find(|[_, name]| names(query, name)) {
         None => Ok(()),
@@ -30,7 +30,7 @@ pub(super) async fn not_in(session: &Session, database: &str, query: &str) -> An
 }
 
 /// The warning for `check`.
-pub(super) async fn none_in_views(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn none_in_views(session: &MariadbSession, database: &str) -> Answer<()> {
     let views = session.column(&sql::about(VIEWS, database)).await?;
     if views.is_empty() {
         return Ok(());

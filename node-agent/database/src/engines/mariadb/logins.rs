@@ -4,13 +4,13 @@ use super::{
     Flavor, Maria, mysql,
     principals::{self, Lockout},
     privileges,
-    session::Session,
+    session::MariadbSession,
     sql,
 };
 use crate::{
     Answer, DatabaseCode,
     advisory::{
-        ledger::Act,
+        fencing_table::AccountLock,
         logins::{Account, Logins},
     },
 };
@@ -35,16 +35,16 @@ const MADE_BY: &str = "
 impl Logins for Maria {
     const KEPT: &'static str = "kept, cannot log in, as it is the definer of views or routines";
 
-    async fn accounts(session: &Session, database: &str) -> Answer<Vec<Account>> {
+    async fn accounts(session: &MariadbSession, database: &str) -> Answer<Vec<Account>> {
         principals::accounts(session, database).await
     }
 
-    async fn enabled(session: &Session) -> Answer<BTreeSet<String>> {
+    async fn enabled(session: &MariadbSession) -> Answer<BTreeSet<String>> {
         let unlocked = session.flavor().pick(UNLOCKED, mysql::accounts::UNLOCKED);
         Ok(session.column(unlocked).await?.into_iter().collect())
     }
 
-    async fn is_off(session: &Session, login: &str) -> Answer<Option<bool>> {
+    async fn is_off(session: &MariadbSession, login: &str) -> Answer<Option<bool>> {
         let locked = session
             .column(&format!(
                 "select {} from {} where user = {} and host = '%'",
@@ -66,7 +66,7 @@ impl Logins for Maria {
 
     /// Locks accounts that have nothing else on the server. From the others what they have on the database is taken.
     async fn keep_out(
-        act: &Act<'_, Self>,
+        act: &AccountLock<'_, Self>,
         group: &ClusterId,
         database: &str,
         accounts: &BTreeSet<String>,
@@ -83,7 +83,7 @@ impl Logins for Maria {
         privileges::take(act, group, database, &whom).await
     }
 
-    async fn settled(session: &Session, database: &str, accounts: &BTreeSet<String>) -> Answer<()> {
+    async fn settled(session: &MariadbSession, database: &str, accounts: &BTreeSet<String>) -> Answer<()> {
         let apart =
             accounts.iter().map(|name| Lockout::of(name, database)).filter(|(_, way)| *way == Lockout::Take);
         let login = |(account, _): (&str, Lockout)| {
@@ -97,12 +97,12 @@ impl Logins for Maria {
         privileges::settled(session, database, &logins).await
     }
 
-    async fn end_stalled_logins(session: &Session) -> Answer<()> {
+    async fn end_stalled_logins(session: &MariadbSession) -> Answer<()> {
         if session.is_mysql() { mysql::end_stalled_logins(session).await } else { Ok(()) }
     }
 
     async fn let_in(
-        act: &Act<'_, Self>,
+        act: &AccountLock<'_, Self>,
         group: &ClusterId,
         database: &str,
         accounts: &BTreeSet<String>,
@@ -117,7 +117,7 @@ impl Logins for Maria {
 
     /// What the ledger still has to give back is missing, whoever it is for.
     async fn missing(
-        session: &Session,
+        session: &MariadbSession,
         group: &ClusterId,
         database: &str,
         wanted: &BTreeSet<String>,
@@ -147,7 +147,7 @@ impl Logins for Maria {
 
     /// The role that `owner` names, which the holder gets beside all privileges on the database, must not be able to open
     /// the door.
-    async fn harmless_owner(session: &Session, spec: &DatabaseSpec) -> Answer<()> {
+    async fn harmless_owner(session: &MariadbSession, spec: &DatabaseSpec) -> Answer<()> {
         let owner = &spec.owner;
         if owner.is_empty() {
             return Ok(());
@@ -185,7 +185,7 @@ impl Logins for Maria {
         statements
     }
 
-    async fn unmake(session: &Session, _spec: &DatabaseSpec, login: &str) -> Answer<String> {
+    async fn unmake(session: &MariadbSession, _spec: &DatabaseSpec, login: &str) -> Answer<String> {
         let who = sql::literal(&format!("{login}@%"));
         let made = session.column(&MADE_BY.replace("{who}", &who)).await?;
         if made.is_empty() {

@@ -1,6 +1,6 @@
 //! A provider's MySQL or MariaDB server: no customer has SUPER there, and sessions may have to be ended by a procedure.
 
-use super::session::Session;
+use super::session::MariadbSession;
 use crate::Answer;
 use lockkeeper_core::{
     cluster::Engine,
@@ -21,14 +21,14 @@ const NOT_OWN: u32 = 1095;
 const NO_PROCEDURE: u32 = 1305;
 
 /// Who runs the session's server, if a provider does. A login that may not read the accounts learns that elsewhere.
-pub(super) async fn provider(session: &Session) -> Answer<Option<Provider>> {
+pub(super) async fn provider(session: &MariadbSession) -> Answer<Option<Provider>> {
     let rows = session.try_rows(MARKS).await?.unwrap_or_default();
     let names: Vec<String> = rows.into_iter().flatten().flatten().collect();
     Ok(recognise(Engine::Mysql, "", &names))
 }
 
 /// Whether the session may call a procedure that ends other accounts' sessions.
-pub(super) async fn has_killer(session: &Session) -> Answer<bool> {
+pub(super) async fn has_killer(session: &MariadbSession) -> Answer<bool> {
     let listed = format!(
         "select routine_name from information_schema.routines where routine_schema = 'mysql' and routine_name in ('{}')",
         KILLERS.join("', '")
@@ -37,7 +37,7 @@ pub(super) async fn has_killer(session: &Session) -> Answer<bool> {
 }
 
 /// Ends the session `id`; that it is gone already is as good. The inner error is the server's number.
-pub(super) async fn kill(session: &Session, id: &str) -> Answer<Result<(), u32>> {
+pub(super) async fn kill(session: &MariadbSession, id: &str) -> Answer<Result<(), u32>> {
     let kill = session.flavor().pick("kill hard", "kill");
     let mut ended = session.try_rows(&format!("{kill} connection {id}")).await?.map(drop);
     for procedure in KILLERS {

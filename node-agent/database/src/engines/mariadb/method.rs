@@ -6,7 +6,7 @@ use super::{
 };
 use crate::Answer;
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::BackupMethod,
     observe::{BACKUP_ADVICE, COPY_TABLESPACES},
     plan::trial::{LARGE_TABLE, faster_backup},
 };
@@ -19,14 +19,14 @@ impl MariaDb {
             return Ok(None);
         }
         let advice = faster_backup(copyable(session, &self.spec.name, LARGE_TABLE).await?.values().sum());
-        if self.spec.way_back.is_dump() && advice.is_none() {
+        if self.spec.backup_method.is_dump() && advice.is_none() {
             return Ok(None);
         }
         let tried = match self.why_no_tablespaces(session).await? {
             Some(why) => Err(why),
             None => self.try_tablespaces(found).await.map_err(|refusal| refusal.text),
         };
-        Ok(match (tried, self.spec.way_back == WayBack::Dump) {
+        Ok(match (tried, self.spec.backup_method == BackupMethod::Dump) {
             (Ok(seen), false) => Some((COPY_TABLESPACES, seen)),
             (Ok(_), true) => advice.map(|advice| (BACKUP_ADVICE, advice)),
             (Err(why), true) => advice.map(|advice| (BACKUP_ADVICE, format!("{advice}, but {why}"))),
@@ -48,18 +48,18 @@ impl MariaDb {
         const SIZES: &str =
             "select table_name, coalesce(data_length + index_length, 0) from information_schema.tables
                              where table_schema = {database} and table_type <> 'VIEW'";
-        if self.spec.way_back.is_dump() {
+        if self.spec.backup_method.is_dump() {
             return Ok(None);
         }
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         let large = copyable(session, live, LARGE_TABLE).await?;
         let copied = large.values().sum();
-        let reason = match (self.why_no_tablespaces(session).await?, &self.spec.way_back) {
+        let reason = match (self.why_no_tablespaces(session).await?, &self.spec.backup_method) {
             _ if copied < WORTH_IT => {
                 format!("its tables that could be copied as files have less than {}", size(WORTH_IT))
             }
             (Some(why), _) => why,
-            (None, WayBack::Tablespaces { on, .. }) => {
+            (None, BackupMethod::Tablespaces { on, .. }) => {
                 let all = session.texts::<2>(&super::sql::about(SIZES, live)).await?;
                 let others = all.iter().filter(|[table, _]| !large.contains_key(table));
                 let dumped = others.filter_map(|[_, bytes]| bytes.parse::<u64>().ok()).sum();

@@ -17,6 +17,7 @@ mod definers;
 #[cfg_attr(windows, path = "disks/windows.rs")]
 mod disks;
 mod dump;
+mod fencing_table;
 mod flavor;
 mod foreign;
 mod galera;
@@ -24,7 +25,6 @@ mod grants;
 mod handover;
 mod inventory;
 mod invokers;
-mod ledger;
 mod logins;
 mod managed;
 mod marks;
@@ -44,7 +44,6 @@ mod self_test;
 mod server_copy;
 mod session;
 pub(crate) mod sql;
-mod strangers;
 mod structure;
 mod swap;
 mod tables;
@@ -52,6 +51,7 @@ mod tablespaces;
 mod tokens;
 mod topology;
 mod tunnel;
+mod unknown_clients;
 
 mod writes;
 
@@ -60,13 +60,13 @@ pub use mysql::password::verifier as mysql_verifier;
 use crate::{
     Answer,
     acts::{Dialect, LoginAdapter, Repair},
-    advisory::{self, Engine, Words, ledger::LEDGER},
-    lockout::{mint::Verifier, native},
+    advisory::{self, Engine, Words, fencing_table::FENCING_DATABASE},
+    lockout::{grant_secrets::Verifier, native},
 };
 use async_trait::async_trait;
 use flavor::Flavor;
 use lockkeeper_agent::host::Work;
-use session::Session;
+use session::MariadbSession;
 
 /// MariaDB, for what is shared with other engines.
 #[derive(Default)]
@@ -76,7 +76,7 @@ pub struct Maria;
 pub type MariaDb = LoginAdapter<Maria>;
 
 /// The server as it was found.
-type Found = advisory::Found<Maria>;
+type Found = advisory::ConnectedServer<Maria>;
 
 impl Dialect for Maria {
     const LOGIN: &'static str = "account";
@@ -105,7 +105,7 @@ impl Dialect for Maria {
 impl Engine for Maria {
     const WORDS: Words = Words { engine: "MariaDB", a_login: "an account", off: "locked", on: "unlocked" };
     const RESERVED: &'static [&'static str] =
-        &["mysql", "sys", "information_schema", "performance_schema", LEDGER];
+        &["mysql", "sys", "information_schema", "performance_schema", FENCING_DATABASE];
     const CLUSTERS: bool = true;
 
     async fn find(
@@ -113,7 +113,7 @@ impl Engine for Maria {
         login: &crate::shared::instance::Login,
         name: &str,
         purpose: crate::shared::purpose::Purpose,
-    ) -> Answer<advisory::ledger::Server<Self>> {
+    ) -> Answer<advisory::fencing_table::AdminServer<Self>> {
         galera::find(listed, login, name, purpose).await
     }
 
@@ -131,7 +131,7 @@ impl Engine for Maria {
 
     fn check_engine(
         spec: &lockkeeper_core::cluster::DatabaseSpec,
-        server: &advisory::ledger::Server<Self>,
+        server: &advisory::fencing_table::AdminServer<Self>,
     ) -> Answer<()> {
         flavor::check_engine(spec, &server.instance, server.session.version())
     }
@@ -146,15 +146,15 @@ impl Engine for Maria {
         }
     }
 
-    async fn confine(session: &Session, database: &str, query: &str) -> Answer<()> {
+    async fn confine(session: &MariadbSession, database: &str, query: &str) -> Answer<()> {
         invokers::not_in(session, database, query).await
     }
 
-    async fn lend(adapter: &MariaDb, session: &Session, work: &Work, login: &str) -> Answer<()> {
+    async fn lend(adapter: &MariaDb, session: &MariadbSession, work: &Work, login: &str) -> Answer<()> {
         adapter.lend(session, work, login).await
     }
 
-    async fn hand_over(adapter: &MariaDb, session: &Session, logins: &[String]) -> Answer<()> {
+    async fn hand_over(adapter: &MariaDb, session: &MariadbSession, logins: &[String]) -> Answer<()> {
         adapter.retire(session, logins).await
     }
 }

@@ -7,7 +7,7 @@
 
 use super::{
     Flavor, managed, mysql, privileges,
-    session::Session,
+    session::MariadbSession,
     sql::{self, literal},
     swap::is_kept_of,
 };
@@ -125,17 +125,17 @@ impl Rights {
 }
 
 /// Login and host; a role of MariaDB has no host.
-pub type Key = (String, String);
+pub type AccountKey = (String, String);
 
 /// The server's tables of privileges, as far as they are about one database.
 struct Stored {
     /// Login, host, and whether it is locked.
     accounts: Vec<(String, String, bool)>,
-    rights: BTreeMap<Key, Rights>,
-    roles: BTreeMap<Key, Vec<Key>>,
+    rights: BTreeMap<AccountKey, Rights>,
+    roles: BTreeMap<AccountKey, Vec<AccountKey>>,
 }
 
-async fn read(session: &Session, database: &str) -> Answer<Stored> {
+async fn read(session: &MariadbSession, database: &str) -> Answer<Stored> {
     let mut stored = Stored { accounts: Vec::new(), rights: BTreeMap::new(), roles: BTreeMap::new() };
     let flavor = session.flavor();
     let accounts = flavor.pick(ACCOUNTS.to_owned(), mysql::accounts::query());
@@ -177,24 +177,24 @@ async fn read(session: &Session, database: &str) -> Answer<Stored> {
 }
 
 /// Every account of the server, with what it may do in `database`, by the name that it is kept out by.
-pub async fn accounts(session: &Session, database: &str) -> Answer<Vec<Account>> {
-    Ok(judged(session, database).await?.into_iter().map(|(account, _harmed)| account).collect())
+pub async fn accounts(session: &MariadbSession, database: &str) -> Answer<Vec<Account>> {
+    Ok(classified_accounts(session, database).await?.into_iter().map(|(account, _harmed)| account).collect())
 }
 
 /// Accounts that would be locked although they use other databases: views, routines or triggers of this one act as them, and would
 /// fail without their privileges.
-pub async fn harmed(session: &Session, database: &str) -> Answer<Vec<String>> {
-    let all = judged(session, database).await?;
+pub async fn harmed(session: &MariadbSession, database: &str) -> Answer<Vec<String>> {
+    let all = classified_accounts(session, database).await?;
     Ok(all.into_iter().filter_map(|(account, harmed)| harmed.then_some(account.name)).collect())
 }
 
-async fn judged(session: &Session, database: &str) -> Answer<Vec<(Account, bool)>> {
+async fn classified_accounts(session: &MariadbSession, database: &str) -> Answer<Vec<(Account, bool)>> {
     let Stored { accounts, rights, roles } = read(session, database).await?;
     let running = session.value(&format!("{DEFINERS}{}", literal(database))).await? != "0";
     // Nobody is harmed by a lock where there is nothing else to use.
     let others = !session.column(&others(database)).await?.is_empty();
     // Who is locked already is known by its account: an earlier door may have done it.
-    let apart = |key: &Key, locked: bool| {
+    let apart = |key: &AccountKey, locked: bool| {
         let has = reach(key, &rights, &roles);
         others && has.enter && has.elsewhere && !locked && !has.open
     };
@@ -204,7 +204,7 @@ async fn judged(session: &Session, database: &str) -> Answer<Vec<(Account, bool)
         acting = session.column(&sql::about(ACTING, database)).await?;
     }
     // A role stands there without a host, and in some places without the sign before it.
-    let acts = |(user, host): &Key| {
+    let acts = |(user, host): &AccountKey| {
         acting.contains(&format!("{user}@{host}")) || (host.is_empty() && acting.contains(user))
     };
     let provider = managed::provider(session).await?;
@@ -233,20 +233,20 @@ async fn judged(session: &Session, database: &str) -> Answer<Vec<(Account, bool)
 
 /// Who has what `accounts` can get, each as SHOW GRANTS takes it: themselves, their roles, and everybody.
 pub async fn grantees(
-    session: &Session,
+    session: &MariadbSession,
     database: &str,
     accounts: &BTreeSet<&str>,
 ) -> Answer<BTreeSet<String>> {
     let Stored { accounts: all, rights, roles } = read(session, database).await?;
     let named = all.into_iter().map(|(login, host, _)| (login, host));
     let wanted = named.filter(|(login, host)| accounts.contains(format!("{login}@{host}").as_str()));
-    let keys: BTreeSet<Key> = wanted.flat_map(|key| closure(&key, &roles)).collect();
-    let has = |key: &&Key| rights.get(key).is_some_and(|rights| rights.enter);
+    let keys: BTreeSet<AccountKey> = wanted.flat_map(|key| closure(&key, &roles)).collect();
+    let has = |key: &&AccountKey| rights.get(key).is_some_and(|rights| rights.enter);
     Ok(keys.iter().filter(has).map(|(user, host)| privileges::principal(user, host)).collect())
 }
 
 /// Whether a role could unlock accounts; `None` when there is no such role.
-pub async fn role_opens(session: &Session, database: &str, role: &str) -> Answer<Option<bool>> {
+pub async fn role_opens(session: &MariadbSession, database: &str, role: &str) -> Answer<Option<bool>> {
     let stored = read(session, database).await?;
     let key = session.flavor().pick((role.to_owned(), String::new()), mysql::accounts::role(role));
     Ok(stored.rights.contains_key(&key).then(|| reach(&key, &stored.rights, &stored.roles).open))
@@ -282,7 +282,11 @@ fn granted(flavor: Flavor, database: &str) -> String {
 }
 
 /// Everything somebody can get by itself, by its roles and theirs, and as everybody.
-fn reach(who: &Key, rights: &BTreeMap<Key, Rights>, roles: &BTreeMap<Key, Vec<Key>>) -> Rights {
+fn reach(
+    who: &AccountKey,
+    rights: &BTreeMap<AccountKey, Rights>,
+    roles: &BTreeMap<AccountKey, Vec<AccountKey>>,
+) -> Rights {
     let mut all = Rights::default();
     for key in closure(who, roles) {
         all.add(rights.get(&key).copied().unwrap_or_default());
@@ -291,7 +295,7 @@ fn reach(who: &Key, rights: &BTreeMap<Key, Rights>, roles: &BTreeMap<Key, Vec<Ke
 }
 
 /// Somebody, its roles and theirs, and everybody.
-fn closure(who: &Key, roles: &BTreeMap<Key, Vec<Key>>) -> BTreeSet<Key> {
+fn closure(who: &AccountKey, roles: &BTreeMap<AccountKey, Vec<AccountKey>>) -> BTreeSet<AccountKey> {
     let mut seen = BTreeSet::new();
     let mut open = vec![who.clone(), ("PUBLIC".to_owned(), String::new())];
     while let Some(key) = open.pop() {
@@ -310,7 +314,7 @@ fn yes(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn key(user: &str, host: &str) -> Key {
+    fn key(user: &str, host: &str) -> AccountKey {
         (user.into(), host.into())
     }
 

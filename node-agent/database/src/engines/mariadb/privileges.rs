@@ -4,8 +4,8 @@
 //! The server tells them as the statements that give them again. They are kept in the ledger before they are taken, and until each
 //! is read back.
 
-use super::{Maria, application::OWNS, session::Session, sql};
-use crate::{Answer, DatabaseCode, advisory::ledger::Act, lockout::sessions::SAMPLE_GAP};
+use super::{Maria, application::OWNS, session::MariadbSession, sql};
+use crate::{Answer, DatabaseCode, advisory::fencing_table::AccountLock, lockout::sessions::SAMPLE_GAP};
 use lockkeeper_core::ids::ClusterId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,7 +128,7 @@ fn outside_quotes<'l>(text: &'l str, word: &'static str) -> impl Iterator<Item =
 }
 
 /// What `who`, an account or role as statements take it, has on the database and in it.
-async fn held(session: &Session, database: &str, who: &str) -> Answer<Vec<String>> {
+async fn held(session: &MariadbSession, database: &str, who: &str) -> Answer<Vec<String>> {
     let mut held = Vec::new();
     for line in session.column(&format!("show grants for {who}")).await? {
         let Some((name, whole)) = Grant::read(&line).and_then(|grant| grant.database()) else { continue };
@@ -148,7 +148,7 @@ async fn held(session: &Session, database: &str, who: &str) -> Answer<Vec<String
 
 /// Takes from each of `whom` what it has on the database.
 pub async fn take(
-    act: &Act<'_, Maria>,
+    act: &AccountLock<'_, Maria>,
     group: &ClusterId,
     database: &str,
     whom: &BTreeSet<String>,
@@ -172,7 +172,12 @@ pub async fn take(
 }
 
 /// Keeps statements that give something, each once.
-async fn note(session: &Session, group: &ClusterId, database: &str, statements: &[String]) -> Answer<()> {
+async fn note(
+    session: &MariadbSession,
+    group: &ClusterId,
+    database: &str,
+    statements: &[String],
+) -> Answer<()> {
     if statements.is_empty() {
         return Ok(());
     }
@@ -192,7 +197,7 @@ async fn note(session: &Session, group: &ClusterId, database: &str, statements: 
 }
 
 /// What is to be given back: number and statement, in the order in which it was taken.
-pub async fn noted(session: &Session, group: &ClusterId, database: &str) -> Answer<Vec<[String; 2]>> {
+pub async fn noted(session: &MariadbSession, group: &ClusterId, database: &str) -> Answer<Vec<[String; 2]>> {
     if session.value(HAS_NOTES).await? == "0" {
         return Ok(Vec::new());
     }
@@ -205,7 +210,11 @@ pub async fn noted(session: &Session, group: &ClusterId, database: &str) -> Answ
 }
 
 /// The accounts from which the lockout took [`OWNS`] on the database.
-pub async fn owners_taken(session: &Session, group: &ClusterId, database: &str) -> Answer<Vec<[String; 2]>> {
+pub async fn owners_taken(
+    session: &MariadbSession,
+    group: &ClusterId,
+    database: &str,
+) -> Answer<Vec<[String; 2]>> {
     let notes = noted(session, group, database).await?;
     let owns = |grant: &Grant<'_>| {
         grant.object.ends_with(".*")
@@ -217,7 +226,7 @@ pub async fn owners_taken(session: &Session, group: &ClusterId, database: &str) 
 }
 
 /// From whom the doors of other databases took something.
-pub async fn taken_elsewhere(session: &Session, database: &str) -> Answer<Vec<(String, String)>> {
+pub async fn taken_elsewhere(session: &MariadbSession, database: &str) -> Answer<Vec<(String, String)>> {
     if session.value(HAS_NOTES).await? == "0" {
         return Ok(Vec::new());
     }
@@ -227,13 +236,14 @@ pub async fn taken_elsewhere(session: &Session, database: &str) -> Answer<Vec<(S
 }
 
 /// Gives back what was taken, and reads each back. What an upgrade dropped took its privileges along.
-pub async fn give_back(act: &Act<'_, Maria>, group: &ClusterId, database: &str) -> Answer<()> {
+pub async fn give_back(act: &AccountLock<'_, Maria>, group: &ClusterId, database: &str) -> Answer<()> {
     let session = act.session();
     let notes = noted(session, group, database).await?;
     let mut given: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for [_, statement] in &notes {
         let grant = Grant::read(statement).ok_or_else(|| {
-            DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid privilege {statement:?}"))
+            DatabaseCode::FencingTable
+                .refuse(format!("the fencing table has the invalid privilege {statement:?}"))
         })?;
         if give(session, &grant, statement).await? {
             given.entry(grant.to).or_default().push((grant, statement));
@@ -263,7 +273,7 @@ pub async fn give_back(act: &Act<'_, Maria>, group: &ClusterId, database: &str) 
 }
 
 /// Whether it could be given.
-async fn give(session: &Session, grant: &Grant<'_>, statement: &str) -> Answer<bool> {
+async fn give(session: &MariadbSession, grant: &Grant<'_>, statement: &str) -> Answer<bool> {
     match session.try_rows(statement).await? {
         Ok(_) => return Ok(true),
         Err(NO_TABLE) if !grant.rights.contains('(') => {}
@@ -279,7 +289,7 @@ async fn give(session: &Session, grant: &Grant<'_>, statement: &str) -> Answer<b
     Ok(true)
 }
 
-pub(super) async fn run_unless(session: &Session, statement: &str, fine: &[u32]) -> Answer<()> {
+pub(super) async fn run_unless(session: &MariadbSession, statement: &str, fine: &[u32]) -> Answer<()> {
     match session.try_rows(statement).await? {
         Ok(_) => Ok(()),
         Err(code) if fine.contains(&code) => Ok(()),
@@ -290,7 +300,7 @@ pub(super) async fn run_unless(session: &Session, statement: &str, fine: &[u32])
 /// Waits until the transactions are over in which these logins had written before: from another database one may have written in
 /// this one as well, and commits when it likes. Those in this one are ended anyway. Tables without transactions are written at once,
 /// which shows.
-pub async fn settled(session: &Session, database: &str, logins: &BTreeSet<String>) -> Answer<()> {
+pub async fn settled(session: &MariadbSession, database: &str, logins: &BTreeSet<String>) -> Answer<()> {
     if logins.is_empty() {
         return Ok(());
     }
@@ -323,7 +333,7 @@ pub async fn settled(session: &Session, database: &str, logins: &BTreeSet<String
 const DATABASE: &str = "{database}";
 
 /// Statements that give the privileges on routines again: the server drops them with the routine.
-pub async fn on_routines(session: &Session, group: &ClusterId, database: &str) -> Answer<Vec<String>> {
+pub async fn on_routines(session: &MariadbSession, group: &ClusterId, database: &str) -> Answer<Vec<String>> {
     let whose = format!(
         "select distinct user, host from mysql.procs_priv where db = {} order by 1, 2",
         sql::literal(database)
@@ -347,7 +357,7 @@ pub async fn on_routines(session: &Session, group: &ClusterId, database: &str) -
 
 /// Keeps statements of [`on_routines`] to be given when the door opens: nobody may run a routine before.
 pub async fn note_routines(
-    session: &Session,
+    session: &MariadbSession,
     group: &ClusterId,
     database: &str,
     set: &[String],

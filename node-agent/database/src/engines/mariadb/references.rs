@@ -1,6 +1,6 @@
 //! Foreign keys of other databases. They follow a table that moves to another database, and would hold on to the failed one.
 
-use super::{session::Session, sql};
+use super::{session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode};
 
 /// What would tie a copy to rows outside of it. Its foreign key would keep others from deleting their own rows, and a table of an
@@ -19,7 +19,7 @@ const REFERRING: &str = "
     where referenced_table_schema = {database} and table_schema <> {database} order by 1, 2";
 
 /// Lets the keys of others refer to the tables of `live` again, which refer to those of `failed` now.
-pub async fn lead_back(session: &Session, failed: &str, live: &str) -> Answer<()> {
+pub async fn lead_back(session: &MariadbSession, failed: &str, live: &str) -> Answer<()> {
     let referring = sql::about(REFERRING, failed);
     let tables = session.texts::<2>(&referring).await?;
     if tables.is_empty() {
@@ -59,7 +59,7 @@ pub async fn lead_back(session: &Session, failed: &str, live: &str) -> Answer<()
     }
 }
 
-async fn indexes(session: &Session, database: &str, table: &str) -> Answer<Vec<String>> {
+async fn indexes(session: &MariadbSession, database: &str, table: &str) -> Answer<Vec<String>> {
     let names = format!(
         "select distinct index_name from information_schema.statistics where table_schema = {} and table_name = {}",
         sql::literal(database),

@@ -1,9 +1,9 @@
 //! See [`crate::dispatch::removal`].
 
-use super::{Maria, session::Session, sql};
+use super::{Maria, session::MariadbSession, sql};
 use crate::{
     Answer,
-    advisory::{ledger::LEDGER, session::Protocol as _},
+    advisory::{fencing_table::FENCING_DATABASE, session::Protocol as _},
     shared::{
         instance::{Instance, Login},
         purpose::Purpose,
@@ -44,31 +44,33 @@ pub(crate) async fn traces(
     Ok(Some(traces))
 }
 
-async fn look(server: &Session, ours: &BTreeSet<String>) -> Answer<ServerTraces> {
+async fn look(server: &MariadbSession, ours: &BTreeSet<String>) -> Answer<ServerTraces> {
     let named =
         async |pattern| server.column(&format!("{DATABASES} where schema_name regexp '{pattern}'")).await;
     let mut found = ServerTraces::default();
     found.kept.extend(
         named("^lk_(restore|copy)_|__failed_").await?.iter().map(|name| format!("the database {name}")),
     );
-    let tables = format!("select table_name from information_schema.tables where table_schema = '{LEDGER}'");
+    let tables =
+        format!("select table_name from information_schema.tables where table_schema = '{FENCING_DATABASE}'");
     let (own_tables, other_tables): (Vec<_>, Vec<_>) = (server.column(&tables).await?.into_iter())
         .partition(|table| BY_DATABASE.contains(&table.as_str()) || SHARED.contains(&table.as_str()));
-    let has_ledger = own_tables.iter().any(|table| table == SHARED[0]);
-    if has_ledger {
+    let has_fencing_table = own_tables.iter().any(|table| table == SHARED[0]);
+    if has_fencing_table {
         let existing = server.column(DATABASES).await?;
-        let targets = server.column(&format!("select name from {LEDGER}.target_1")).await?;
+        let targets = server.column(&format!("select name from {FENCING_DATABASE}.target_1")).await?;
         let (own, others): (Vec<_>, Vec<_>) = targets.into_iter().partition(|name| ours.contains(name));
         found.shared.extend(others.into_iter().filter(|name| existing.contains(name)));
         let locked = server
-            .column(&format!("select distinct name from {LEDGER}.door_1 where state <> 'open'"))
+            .column(&format!("select distinct name from {FENCING_DATABASE}.door_1 where state <> 'open'"))
             .await?;
         found.locked.extend(locked.into_iter().filter(|name| ours.contains(name)));
         if !found.shared.is_empty() {
             // Names may differ by their case alone.
             let names =
                 Vec::from_iter(own.iter().map(|name| format!("hex({})", sql::literal(name)))).join(", ");
-            let delete = |table| format!("delete from {LEDGER}.{table} where hex(name) in ({names});");
+            let delete =
+                |table| format!("delete from {FENCING_DATABASE}.{table} where hex(name) in ({names});");
             found.outside.extend(BY_DATABASE.iter().filter(|_| !own.is_empty()).map(delete));
             return Ok(found);
         }
@@ -87,10 +89,10 @@ async fn look(server: &Session, ours: &BTreeSet<String>) -> Answer<ServerTraces>
             found.outside.push(format!("drop user {}@{};", sql::literal(&user), sql::literal(&host)));
         }
     }
-    if has_ledger && other_tables.is_empty() {
-        found.outside.push(format!("drop database {LEDGER};"));
-    } else if has_ledger {
-        let tables = Vec::from_iter(own_tables.iter().map(|table| format!("{LEDGER}.{table}")));
+    if has_fencing_table && other_tables.is_empty() {
+        found.outside.push(format!("drop database {FENCING_DATABASE};"));
+    } else if has_fencing_table {
+        let tables = Vec::from_iter(own_tables.iter().map(|table| format!("{FENCING_DATABASE}.{table}")));
         found.outside.push(format!("drop table {};", tables.join(", ")));
     }
     Ok(found)

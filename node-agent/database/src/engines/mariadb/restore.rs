@@ -1,6 +1,6 @@
 //! Restoring a set beside the live database: a new database of a new name, never over one that is there.
 
-use super::{Found, MariaDb, disks, dump::ActingAs, marks, session::Session, sql};
+use super::{Found, MariaDb, disks, dump::ActingAs, marks, session::MariadbSession, sql};
 use crate::{
     Answer, DatabaseCode,
     backup::{set::BackupSet, space},
@@ -13,7 +13,7 @@ const MADE_WITH: &str = "
     select default_character_set_name, default_collation_name from information_schema.schemata where schema_name = ";
 
 /// What a database must be made with to take its own dump.
-pub(super) async fn made_with(session: &Session, database: &str) -> Answer<BTreeMap<String, String>> {
+pub(super) async fn made_with(session: &MariadbSession, database: &str) -> Answer<BTreeMap<String, String>> {
     let found = session.texts::<2>(&format!("{MADE_WITH}{}", sql::literal(database))).await?;
     let Some([charset, collation]) = found.into_iter().next() else {
         return Err(DatabaseCode::QueryShape.refuse("cannot read the creation options of the database"));
@@ -75,7 +75,7 @@ impl MariaDb {
     }
 
     /// Drops what this group left of scratch databases of this database, whoever crashed over them.
-    pub(super) async fn sweep_scratch(&self, session: &Session, group: &ClusterId) -> Answer<()> {
+    pub(super) async fn sweep_scratch(&self, session: &MariadbSession, group: &ClusterId) -> Answer<()> {
         for name in self.scratch_databases(session, group).await? {
             end_own_sessions(session, &name).await?;
             drop_database(session, &name).await?;
@@ -86,7 +86,7 @@ impl MariaDb {
     /// Their names.
     pub(super) async fn scratch_databases(
         &self,
-        session: &Session,
+        session: &MariadbSession,
         group: &ClusterId,
     ) -> Answer<Vec<String>> {
         let mine = format!(
@@ -98,7 +98,7 @@ impl MariaDb {
     }
 
     /// The full name for a scratch database.
-    pub(super) fn scratch_name(&self, session: &Session, stem: &str, group: &ClusterId) -> String {
+    pub(super) fn scratch_name(&self, session: &MariadbSession, stem: &str, group: &ClusterId) -> String {
         marks::name(session, stem, &self.scratch_mark(group))
     }
 
@@ -110,7 +110,7 @@ impl MariaDb {
 }
 
 /// Ends our login's other sessions in a database of ours. The server goes on with a statement whose client is gone, and keeps its locks.
-pub(super) async fn end_own_sessions(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn end_own_sessions(session: &MariadbSession, database: &str) -> Answer<()> {
     let ours = "select id from information_schema.processlist
                 where db = {database} and user = substring_index(current_user(), '@', 1) and id <> connection_id()";
     for id in session.column(&sql::about(ours, database)).await? {
@@ -120,7 +120,7 @@ pub(super) async fn end_own_sessions(session: &Session, database: &str) -> Answe
 }
 
 /// Drops a database of ours. The account of its functions goes first, as only the database tells of it.
-pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
+pub(super) async fn drop_database(session: &MariadbSession, name: &str) -> Answer<()> {
     super::definers::forget(session, name).await?;
     if name.starts_with("lk_") {
         drop_most_tables(session, name).await?;
@@ -129,7 +129,7 @@ pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
 }
 
 /// DROP DATABASE locks all tables at once. That takes quadratic time, in which queries of `information_schema` wait.
-async fn drop_most_tables(session: &Session, scratch: &str) -> Answer<()> {
+async fn drop_most_tables(session: &MariadbSession, scratch: &str) -> Answer<()> {
     const AT_ONCE: usize = 200;
     let tables = "select table_name from information_schema.tables where table_schema = {database} and table_type = 'BASE TABLE'";
     for some in session.column(&sql::about(tables, scratch)).await?.as_chunks::<AT_ONCE>().0 {

@@ -1,6 +1,6 @@
 //! The self-test's statements for MariaDB and MySQL.
 
-use super::{Flavor, Maria, restore::drop_database, session::Session, sql};
+use super::{Flavor, Maria, restore::drop_database, session::MariadbSession, sql};
 use crate::{Answer, self_test::advisory::Statements};
 use async_trait::async_trait;
 
@@ -40,7 +40,7 @@ impl Statements for Maria {
     const LOGINS: &'static str = "select user from mysql.user where host = '%'";
     const FENCING_TABLES: &'static str = "select table_name from information_schema.columns where table_schema = 'lockkeeper' and column_name = 'name'";
 
-    async fn missing_privileges(session: &Session) -> Answer<Vec<String>> {
+    async fn missing_privileges(session: &MariadbSession) -> Answer<Vec<String>> {
         // Without FOR it includes the session's roles.
         let mut missing = missing(session.flavor(), &session.column("show grants").await?);
         if super::managed::has_killer(session).await? {
@@ -53,11 +53,11 @@ impl Statements for Maria {
         vec![format!("create database {}", sql::name(name))]
     }
 
-    async fn drop_database(session: &Session, name: &str) -> Answer<()> {
+    async fn drop_database(session: &MariadbSession, name: &str) -> Answer<()> {
         drop_database(session, name).await
     }
 
-    async fn drop_login(session: &Session, name: &str) -> Answer<()> {
+    async fn drop_login(session: &MariadbSession, name: &str) -> Answer<()> {
         session.run(&format!("drop user if exists {}", sql::account(name))).await
     }
 }

@@ -13,7 +13,7 @@ use super::{
     dump::{ActingAs, Content, FILES},
     marks,
     restore::{drop_database, made_as, made_with},
-    session::Session,
+    session::MariadbSession,
     sql,
     swap::drop_programs,
     tablespaces::{copyable, data_directory, file_name, innodb_name},
@@ -26,7 +26,7 @@ use crate::{
     shared::purpose::Purpose,
 };
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::{cluster::WayBack, ids::ClusterId, spec::failed_name::MYSQL_NAME_MAX};
+use lockkeeper_core::{cluster::BackupMethod, ids::ClusterId, spec::failed_name::MYSQL_NAME_MAX};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
 
@@ -58,27 +58,27 @@ impl ServerCopy {
     }
 
     /// The database that has the large tables now. Refuses if one is gone, or has been written since it was copied.
-    pub(super) async fn holder(&self, session: &Session) -> Answer<String> {
+    pub(super) async fn current_database(&self, session: &MariadbSession) -> Answer<String> {
         let places = self.places(session).await?;
-        let Some(holder) = places.first().filter(|first| places.iter().all(|place| place == *first)) else {
+        let Some(current) = places.first().filter(|first| places.iter().all(|place| place == *first)) else {
             return Err(DatabaseCode::BackupDamaged
                 .refuse(format!("tables of the copy {} were moved", self.database)));
         };
         let written = "select table_name from information_schema.tables where table_schema = {database} and update_time is not null";
         match session
-            .column(&sql::about(written, holder))
+            .column(&sql::about(written, current))
             .await?
             .iter()
             .find(|table| self.tables.contains_key(*table))
         {
             Some(table) => Err(DatabaseCode::BackupDiffers
-                .refuse(format!("{holder}.{table} was written after it was copied"))),
-            None => Ok(holder.clone()),
+                .refuse(format!("{current}.{table} was written after it was copied"))),
+            None => Ok(current.clone()),
         }
     }
 
     /// The database of each large table.
-    pub(super) async fn places(&self, session: &Session) -> Answer<Vec<String>> {
+    pub(super) async fn places(&self, session: &MariadbSession) -> Answer<Vec<String>> {
         let names =
             session.texts::<2>("select table_id, name from information_schema.innodb_sys_tables").await?;
         let names: BTreeMap<String, String> = names.into_iter().map(Into::into).collect();
@@ -123,7 +123,7 @@ impl MariaDb {
     }
 
     /// The copies that this group has made of this database.
-    pub(super) async fn copies(&self, session: &Session, group: &ClusterId) -> Answer<Vec<String>> {
+    pub(super) async fn copies(&self, session: &MariadbSession, group: &ClusterId) -> Answer<Vec<String>> {
         let ours = marks::condition(session, &self.copy_mark(group));
         session.column(&format!("select schema_name from information_schema.schemata where schema_name regexp '^lk_copy_' and {ours}")).await
     }
@@ -133,7 +133,7 @@ impl MariaDb {
     pub(super) async fn dump_or_copy(&self, found: &Found, directory: &Path, work: &Work) -> Answer<Make> {
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         let name = self.database_for("copy", work.token);
-        if let WayBack::Tablespaces { from_bytes, .. } = self.spec.way_back {
+        if let BackupMethod::Tablespaces { from_bytes, .. } = self.spec.backup_method {
             let (data, reader) =
                 (data_directory(session).await?, self.inside(found, live, Purpose::ReadAll).await?);
             match (data, self.why_no_tablespaces(session).await?) {
@@ -202,7 +202,7 @@ impl MariaDb {
         copy: &ServerCopy,
     ) -> Answer<Proven> {
         let (session, name) = (&found.server.session, copy.database.as_str());
-        copy.holder(session).await?;
+        copy.current_database(session).await?;
         let definers = Definers::of(session, &set.directory, name).await?;
         drop_programs(session, name).await?;
         let compared = async {
@@ -227,7 +227,7 @@ impl MariaDb {
 }
 
 async fn describe(
-    session: &Session,
+    session: &MariadbSession,
     database: String,
     large: &BTreeMap<String, u64>,
     from_bytes: u64,

@@ -19,7 +19,7 @@ use std::time::Duration;
 const ANSWER_SLACK: Duration = Duration::from_secs(5);
 
 /// One logged-in connection.
-pub type Session = session::Session<Maria>;
+pub type MariadbSession = session::AdvisorySession<Maria>;
 
 #[async_trait]
 impl Protocol for Maria {
@@ -30,7 +30,7 @@ impl Protocol for Maria {
         database: Option<&str>,
         login: &Login,
         purpose: Purpose,
-    ) -> Answer<Option<Session>> {
+    ) -> Answer<Option<MariadbSession>> {
         let opened = tokio::time::timeout(CONNECT_LIMIT, connect(instance, database, login, purpose));
         let error = match opened.await {
             Err(_elapsed) => {
@@ -82,7 +82,7 @@ async fn connect(
     database: Option<&str>,
     login: &Login,
     purpose: Purpose,
-) -> Result<Answer<Session>, Error> {
+) -> Result<Answer<MariadbSession>, Error> {
     let mut conn = log_in(instance, database, login).await?;
     let version: String = conn.query_first("select version()").await?.unwrap_or_default();
     if let Err(refusal) = check_version(instance, &version) {
@@ -91,7 +91,7 @@ async fn connect(
     for setting in settings(Flavor::of_version(&version), purpose) {
         conn.query_drop(setting).await?;
     }
-    Ok(Ok(Session::new(conn, purpose.limit() + ANSWER_SLACK).with_version(version)))
+    Ok(Ok(MariadbSession::new(conn, purpose.limit() + ANSWER_SLACK).with_version(version)))
 }
 
 /// Logs in once, so that MySQL caches the password. Until then a client needs TLS or the server's RSA key, which most drivers do not
@@ -155,7 +155,9 @@ fn refused(error: &ServerError) -> Refusal {
             DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
         }
         1047 => DatabaseCode::Unreachable.refuse(format!("the server is not ready: {}", told(error))),
-        1205 | 1213 => DatabaseCode::Ledger.refuse(format!("another session holds a lock: {}", told(error))),
+        1205 | 1213 => {
+            DatabaseCode::FencingTable.refuse(format!("another session holds a lock: {}", told(error)))
+        }
         1053 | 1317 | 1927 | 4031 => {
             DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
         }

@@ -16,13 +16,13 @@ use super::{
     privileges::{note_routines, on_routines},
     references::lead_back,
     restore::{drop_database, made_like},
-    session::Session,
+    session::MariadbSession,
     sql,
 };
 use crate::{
     Answer, DatabaseCode, FailedDatabase,
     acts::{Acting, Restoring, Swaps},
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     lockout::sessions::Sessions as _,
     shared::{durable, purpose::Purpose},
 };
@@ -55,7 +55,13 @@ pub(super) fn is_kept_of(live: &str) -> String {
 
 #[async_trait]
 impl Swaps for MariaDb {
-    async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+    async fn swap(
+        &self,
+        work: &Work,
+        found: Found,
+        set: &BackupSet,
+        proof: BackupVerification,
+    ) -> Answer<()> {
         self.prove_quiet(&found, None, found.server.session.finish_logins(&self.spec.name).await?).await?;
         let live = self.spec.name.as_str();
         let failed = failed_name(live, work.token);
@@ -133,7 +139,7 @@ impl MariaDb {
         work: &Work,
         found: &Found,
         set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
         failed: &str,
     ) -> Answer<()> {
         let session = &found.server.session;
@@ -178,7 +184,7 @@ impl MariaDb {
     }
 
     /// Dropping a routine drops the privileges on it. Sets of earlier builds do not hold them.
-    async fn note_privileges(&self, work: &Work, session: &Session, set: &BackupSet) -> Answer<()> {
+    async fn note_privileges(&self, work: &Work, session: &MariadbSession, set: &BackupSet) -> Answer<()> {
         let routines = if holds_privileges(set) {
             set.manifest.properties.clone()
         } else {
@@ -188,12 +194,12 @@ impl MariaDb {
     }
 }
 
-async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
+async fn tables(session: &MariadbSession, database: &str) -> Answer<Vec<String>> {
     session.column(&format!("{TABLES}{} order by 1", sql::literal(database))).await
 }
 
 /// Drops what cannot move, of a database whose door is shut and which has a dump of it.
-pub(super) async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn drop_programs(session: &MariadbSession, database: &str) -> Answer<()> {
     // A replica may have the database under another name.
     let is_inside = session.value("select coalesce(database(), '')").await? == database;
     let place = if is_inside { String::new() } else { format!("{}.", sql::name(database)) };

@@ -1,7 +1,7 @@
 //! Tables and their columns, for what the server's own programs do not do whole: a dump writes six digits of a FLOAT, and the
 //! server's checksum is of the bytes on disk, which a copy may keep in another format.
 
-use super::{session::Session, sql};
+use super::{session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode};
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub const EXACT_DEFAULT: &str = "ALTER TABLE ";
 
 /// A table of the application's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Table {
+pub struct ApplicationTable {
     pub name: String,
     /// Whether the server keeps rows that were changed or deleted.
     pub versioned: bool,
@@ -49,10 +49,13 @@ pub struct Column {
 }
 
 /// Every table of a database, by name.
-pub async fn all(session: &Session, database: &str) -> Answer<Vec<Table>> {
+pub async fn all(session: &MariadbSession, database: &str) -> Answer<Vec<ApplicationTable>> {
     let mut tables = BTreeMap::new();
     for [name, versioned] in session.texts(&sql::about(TABLES, database)).await? {
-        tables.insert(name.clone(), Table { name, versioned: versioned == "1", columns: Vec::new() });
+        tables.insert(
+            name.clone(),
+            ApplicationTable { name, versioned: versioned == "1", columns: Vec::new() },
+        );
     }
     for [table, name, kind, is_virtual, made_of, default] in
         session.texts(&sql::about(COLUMNS, database)).await?
@@ -65,10 +68,10 @@ pub async fn all(session: &Session, database: &str) -> Answer<Vec<Table>> {
 }
 
 /// Whether a dump of these tables must be told to write history. Refused where the server could not take it back.
-pub async fn keeps_history(session: &Session, tables: &[Table]) -> Answer<bool> {
-    let versioned: Vec<&Table> = tables.iter().filter(|table| table.versioned).collect();
+pub async fn keeps_history(session: &MariadbSession, tables: &[ApplicationTable]) -> Answer<bool> {
+    let versioned: Vec<&ApplicationTable> = tables.iter().filter(|table| table.versioned).collect();
     let Some(first) = versioned.first() else { return Ok(false) };
-    let refuse = |table: &Table, why: &str| {
+    let refuse = |table: &ApplicationTable, why: &str| {
         Err(DatabaseCode::Unsupported.refuse(format!("the history of table {} {why}", table.name)))
     };
     if let Some(table) = versioned.iter().find(|table| table.is_by_transaction()) {
@@ -82,7 +85,11 @@ pub async fn keeps_history(session: &Session, tables: &[Table]) -> Answer<bool> 
 
 /// Statements that give FLOAT columns what they have where nothing is given, of those for which six digits do not tell it. Neither a
 /// dump nor the server's own description does.
-pub async fn exact_defaults(session: &Session, database: &str, tables: &[Table]) -> Answer<Vec<String>> {
+pub async fn exact_defaults(
+    session: &MariadbSession,
+    database: &str,
+    tables: &[ApplicationTable],
+) -> Answer<Vec<String>> {
     let mut statements = Vec::new();
     for table in tables {
         let place = format!("{}.{}", sql::name(database), sql::name(&table.name));
@@ -109,7 +116,7 @@ pub async fn exact_defaults(session: &Session, database: &str, tables: &[Table])
     Ok(statements)
 }
 
-impl Table {
+impl ApplicationTable {
     /// Whether a dump would write fewer digits than the table has.
     pub fn is_rounded(&self) -> bool {
         self.columns.iter().any(Column::is_float)
@@ -218,7 +225,7 @@ mod tests {
     #[test]
     fn a_dump_is_asked_for_every_digit_and_the_history() {
         let columns = vec![column("id", "int", ""), column("a`b", "float", "")];
-        let mut table = Table { name: "t".into(), versioned: false, columns };
+        let mut table = ApplicationTable { name: "t".into(), versioned: false, columns };
         assert_eq!(table.condition("d"), "false union all select `id`, cast(`a``b` as double) from `d`.`t`");
         table.versioned = true;
         assert!(

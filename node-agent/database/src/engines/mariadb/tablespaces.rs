@@ -11,7 +11,7 @@ use super::{
     capable::{TABLES, check_names, in_databases},
     disks,
     references::TIES,
-    session::Session,
+    session::MariadbSession,
     sql,
 };
 use crate::{Answer, DatabaseCode, backup::space, shared::purpose::Purpose, trial::disks::numbers};
@@ -88,7 +88,7 @@ fn about_directory(query: &str, database: &str) -> String {
 
 /// The tables that can be copied as files and have at least `from_bytes`, each with the size of its file.
 pub(super) async fn copyable(
-    session: &Session,
+    session: &MariadbSession,
     database: &str,
     from_bytes: u64,
 ) -> Answer<BTreeMap<String, u64>> {
@@ -107,13 +107,13 @@ pub(super) async fn copyable(
 }
 
 /// The server's data directory, if it is on this host.
-pub(super) async fn data_directory(session: &Session) -> Answer<Option<PathBuf>> {
+pub(super) async fn data_directory(session: &MariadbSession) -> Answer<Option<PathBuf>> {
     Ok(disks::places(session).await?.into_iter().next())
 }
 
 impl MariaDb {
     /// Why the server cannot keep a copy of this database that is made of files. Any host can tell.
-    pub(super) async fn why_no_tablespaces(&self, session: &Session) -> Answer<Option<String>> {
+    pub(super) async fn why_no_tablespaces(&self, session: &MariadbSession) -> Answer<Option<String>> {
         let live = self.spec.name.as_str();
         if session.node.is_some() {
             return Ok(Some("the other Galera nodes would not get copied files".to_owned()));
@@ -152,7 +152,7 @@ impl MariaDb {
 
     /// A session that keeps `mariadb-backup` from starting; none if that is running. An import is not in the redo log, which such a
     /// backup follows.
-    pub(super) async fn backup_lock(&self, found: &Found) -> Answer<Option<Session>> {
+    pub(super) async fn backup_lock(&self, found: &Found) -> Answer<Option<MariadbSession>> {
         let session = self.inside(found, &self.spec.name, Purpose::Restore).await?;
         session.run("set session lock_wait_timeout = 1").await?;
         Ok(session.try_rows("backup stage start").await?.is_ok().then_some(session))
@@ -203,7 +203,7 @@ impl MariaDb {
 
 /// See [`MariaDb::copy_tablespaces`]. The session is in `to`.
 async fn transfer(
-    session: &Session,
+    session: &MariadbSession,
     data: &Path,
     (from, to): (&str, &str),
     tables: &[String],

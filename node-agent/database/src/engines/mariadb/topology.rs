@@ -1,8 +1,9 @@
 //! The replication around a server: what `check` reports of it, and what is refused.
 
-use super::{galera, session::Session};
+use super::{galera, session::MariadbSession};
 use crate::{
-    Answer, DatabaseCode, advisory::ledger::Server, engines::mariadb::Maria, shared::instance::Instance,
+    Answer, DatabaseCode, advisory::fencing_table::AdminServer, engines::mariadb::Maria,
+    shared::instance::Instance,
 };
 
 const GROUP_MEMBERS: &str = "
@@ -19,7 +20,7 @@ const REPLICAS: &str =
     "select host from information_schema.processlist where command like 'Binlog Dump%' order by 1";
 
 /// Refuses a member of a MySQL replication group.
-pub(super) async fn refuse_group(session: &Session, instance: &Instance) -> Answer<()> {
+pub(super) async fn refuse_group(session: &MariadbSession, instance: &Instance) -> Answer<()> {
     let members = session.column(GROUP_MEMBERS).await?;
     if members.is_empty() {
         return Ok(());
@@ -32,7 +33,7 @@ pub(super) async fn refuse_group(session: &Session, instance: &Instance) -> Answ
 }
 
 /// Describes the topology, or says why a rollout would not be safe on it. `None` for a server without replication.
-pub(super) async fn check(server: &Server<Maria>) -> Answer<Option<String>> {
+pub(super) async fn check(server: &AdminServer<Maria>) -> Answer<Option<String>> {
     let session = &server.session;
     let mut nodes = vec![(&server.instance, session)];
     nodes.extend(session.peers.iter().map(|peer| (&peer.instance, &peer.session)));

@@ -5,10 +5,10 @@
 //! definitions, forgets the time. Where it was known, that reads as a write; a table that was written for the first time and then
 //! forgotten reads as before, which [`memory`] shows. Only InnoDB notes every write, so other tables have a [`checksum`].
 
-use super::{session::Session, sql};
+use super::{session::MariadbSession, sql};
 use crate::{
     Answer, DatabaseCode,
-    advisory::{Scope, TABLE_IDS},
+    advisory::{CounterScope, TABLE_IDS},
     lockout::sessions::SAMPLE_GAP,
 };
 
@@ -44,7 +44,7 @@ const TABLE_CHANGES: &str = "
     ) everything order by binary table_name";
 
 /// The other tables, each with its size. Galera's nodes differ in their sequences, which hold no rows of users.
-pub async fn uncounted(session: &Session, database: &str) -> Answer<Vec<(String, u64)>> {
+pub async fn uncounted(session: &MariadbSession, database: &str) -> Answer<Vec<(String, u64)>> {
     let left_out = if session.node.is_some() { "'VIEW', 'SEQUENCE'" } else { "'VIEW'" };
     let query = format!(
         "select table_name, data_length from information_schema.tables
@@ -56,16 +56,16 @@ pub async fn uncounted(session: &Session, database: &str) -> Answer<Vec<(String,
 }
 
 /// The server's checksum of all rows of a table; none if it cannot be read.
-pub async fn checksum(session: &Session, table: &str) -> Answer<Option<String>> {
+pub async fn checksum(session: &MariadbSession, table: &str) -> Answer<Option<String>> {
     let sums = session.try_rows(&format!("checksum table {} extended", sql::name(table))).await?;
     Ok(sums.ok().and_then(|mut rows| rows.pop()?.pop()?))
 }
 
 /// Equal texts: nothing was written in between, unless to an [`uncounted`] table.
-pub async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Answer<String> {
+pub async fn counter(session: &MariadbSession, database: &str, scope: CounterScope<'_>) -> Answer<String> {
     let query = match scope {
-        Scope::Everything => sql::about(CHANGES, database),
-        Scope::Rows(exempt) => {
+        CounterScope::Everything => sql::about(CHANGES, database),
+        CounterScope::Rows(exempt) => {
             let without: String = exempt
                 .iter()
                 .map(|table| format!(" and binary table_name <> {}", sql::literal(table)))
@@ -95,9 +95,12 @@ pub async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Ans
 
 /// For each table a text that changes when it is written.
 #[cfg(unix)]
-pub async fn marks(session: &Session, database: &str) -> Answer<std::collections::BTreeMap<String, String>> {
+pub async fn marks(
+    session: &MariadbSession,
+    database: &str,
+) -> Answer<std::collections::BTreeMap<String, String>> {
     // A later write must fall into a later second.
-    counter(session, database, Scope::Rows(&[])).await?;
+    counter(session, database, CounterScope::Rows(&[])).await?;
     let times = format!(
         "select table_name, concat_ws(' ', create_time, update_time) from information_schema.tables
          where table_schema = {} and table_type <> 'VIEW'",
@@ -113,7 +116,7 @@ pub async fn marks(session: &Session, database: &str) -> Answer<std::collections
 }
 
 /// InnoDB's ids of a database's tables. TRUNCATE leaves no time in the catalog, but gives the table a new id.
-async fn table_ids(session: &Session, database: &str) -> Answer<Vec<String>> {
+async fn table_ids(session: &MariadbSession, database: &str) -> Answer<Vec<String>> {
     // InnoDB encodes other characters as in file names. Matching too much only reports a write that was elsewhere.
     let pattern = database.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_', "%");
     let query = format!(
@@ -133,13 +136,13 @@ const MEMORY: &str = "
     select if((select count(*) from information_schema.innodb_sys_tables) > @@table_definition_cache, '', concat('since ', {started}))";
 
 /// Equal texts: the server forgot no time in between. Empty: it may forget one at any time.
-pub async fn memory(session: &Session) -> Answer<String> {
+pub async fn memory(session: &MariadbSession) -> Answer<String> {
     session.value(&session.flavor().system_views(&MEMORY.replace("{started}", STARTED))).await
 }
 
 /// Whether the server knows that a table was last written before `moment`; only InnoDB notes every write.
 #[cfg(unix)]
-pub async fn is_older(session: &Session, database: &str, table: &str, moment: &str) -> Answer<bool> {
+pub async fn is_older(session: &MariadbSession, database: &str, table: &str, moment: &str) -> Answer<bool> {
     let [database, table, moment] = [database, table, moment].map(sql::literal);
     let older = format!(
         "select count(*) from information_schema.tables where table_schema = {database} and binary table_name = {table}

@@ -1,17 +1,17 @@
 //! Letting the holder in: one login, made for this token alone, in the same transaction as the grant's row.
 
 use super::{
-    Found, Postgres, connect,
-    ledger::Act,
-    session::{Purpose, Session},
-    settings::Settings,
+    ConnectedServers, Postgres, connect,
+    fencing_table::FencedTransaction,
+    session::{PostgresSession, Purpose},
+    settings::LoginSettings,
     sql,
     taken::kept,
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::{Acting, Admits, Holder},
-    lockout::{ledger::GrantRow, principals::no_leak, sessions},
+    acts::{Acting, Admits, MigrationLogin},
+    lockout::{fencing_table::GrantRow, principals::no_leak, sessions},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -36,11 +36,11 @@ pub(super) const MAINTENANCE: &str = "postgres";
 
 #[async_trait]
 impl Admits for Postgres {
-    async fn harmless_owner(&self, found: &Found) -> Answer<()> {
+    async fn harmless_owner(&self, found: &ConnectedServers) -> Answer<()> {
         self.owner(&found.primary.session).await.map(drop)
     }
 
-    async fn usual_path(&self, found: &Found) -> Answer<String> {
+    async fn usual_path(&self, found: &ConnectedServers) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Value).await?;
         target.value("show search_path", &[]).await
     }
@@ -48,9 +48,9 @@ impl Admits for Postgres {
     async fn let_in(
         &self,
         work: &Work,
-        found: &Found,
-        act: &Act<'_>,
-        Holder { login, verifier, usual_path, writers }: Holder<'_>,
+        found: &ConnectedServers,
+        act: &FencedTransaction<'_>,
+        MigrationLogin { login, verifier, usual_path, writers }: MigrationLogin<'_>,
         _row: &GrantRow,
     ) -> Answer<String> {
         let (session, admin) = (act.session(), &found.login);
@@ -58,7 +58,7 @@ impl Admits for Postgres {
         // What an older build switched off is the application's all the same.
         let off = kept(work, &act.rows)?.and_then(|taken| taken.logins).unwrap_or_default();
         let settings =
-            Settings::of_application(session, &self.spec, &admin.user, &owner, usual_path, &off).await?;
+            LoginSettings::of_application(session, &self.spec, &admin.user, &owner, usual_path, &off).await?;
         no_leak(&self.sorted_by(session, admin, writers, Some(login)).await?)?;
         let (role, mark) = (sql::name(login), mark(&work.cluster));
         match role_of(session, login).await? {
@@ -83,22 +83,22 @@ impl Admits for Postgres {
         Ok(format!(", acts as {owner}{}", settings.told()))
     }
 
-    async fn can_log_in(&self, found: &Found, login: &str) -> Answer<bool> {
+    async fn can_log_in(&self, found: &ConnectedServers, login: &str) -> Answer<bool> {
         Ok(role_of(&found.primary.session, login).await?.is_some_and(|(can_login, _comment)| can_login))
     }
 
     async fn turn_out(
         &self,
         work: &Work,
-        found: &Found,
-        act: Act<'_>,
+        found: &ConnectedServers,
+        act: FencedTransaction<'_>,
         login: &str,
         writers: &BTreeSet<String>,
     ) -> Answer<()> {
         let (session, admin, database) = (act.session(), &found.login, self.spec.name.as_str());
         connect::hold(&act, &work.cluster, database, Some(login)).await?;
-        let judge = self.judge(admin, writers, Some(login));
-        let turned_out = sessions::turn_out(session, database, &judge).await;
+        let classifier = self.session_classifier(admin, writers, Some(login));
+        let turned_out = sessions::turn_out(session, database, &classifier).await;
         let sorted = self.sorted_by(session, admin, writers, Some(login)).await?;
         act.finish(work, "hold-door", "another client was connected or could connect").await?;
         turned_out.and_then(|()| no_leak(&sorted))
@@ -133,12 +133,12 @@ impl Postgres {
     }
 
     /// The role whose objects the upgrade changes. It must not be able to open the door by itself, unless the cluster file accepts that.
-    pub(super) async fn owner(&self, session: &Session) -> Answer<String> {
+    pub(super) async fn owner(&self, session: &PostgresSession) -> Answer<String> {
         Ok(self.owner_with_createrole(session).await?.0)
     }
 
     /// The same, and whether it has CREATEROLE. That is accepted on a provider's server, whose console makes every user so.
-    pub(super) async fn owner_with_createrole(&self, session: &Session) -> Answer<(String, bool)> {
+    pub(super) async fn owner_with_createrole(&self, session: &PostgresSession) -> Answer<(String, bool)> {
         let accepted = self.spec.access.superuser();
         let named = accepted.filter(|_| self.spec.owner.is_empty()).unwrap_or(&self.spec.owner);
         let rows = session.rows(OWNER, &[&self.spec.name, &named]).await?;
@@ -167,7 +167,7 @@ impl Postgres {
 
 /// The statements that keep a new login out of all databases but those of [`Postgres::as_upgrader`], and let it read
 /// [`MAINTENANCE`]. No privilege can do that: everybody may connect by default, and the login has the owner's rights everywhere.
-pub(super) async fn confined(session: &Session, login: &str) -> Answer<String> {
+pub(super) async fn confined(session: &PostgresSession, login: &str) -> Answer<String> {
     let role = sql::name(login);
     let mut statements =
         vec![format!("alter role {role} set local_preload_libraries to {}", sql::literal(UNDECLARED))];
@@ -182,7 +182,7 @@ pub(super) async fn confined(session: &Session, login: &str) -> Answer<String> {
 }
 
 /// Makes `login` a member of [`TEMPORARY_GROUP`], if that exists and the administrator may grant it.
-pub(super) async fn join_temporary_group(session: &Session, login: &str) -> Answer<()> {
+pub(super) async fn join_temporary_group(session: &PostgresSession, login: &str) -> Answer<()> {
     const GRANT: &str = "
         select format('grant %I to %I', rolname, $2::text) from pg_roles where rolname = $1 and not rolsuper and not rolcanlogin
           and (current_setting('server_version_num')::int < 160000 or pg_has_role(oid, 'member with admin option'))";
@@ -190,7 +190,7 @@ pub(super) async fn join_temporary_group(session: &Session, login: &str) -> Answ
 }
 
 /// Whether a role exists, may log in, and whose it is.
-pub(super) async fn role_of(session: &Session, role: &str) -> Answer<Option<(bool, String)>> {
+pub(super) async fn role_of(session: &PostgresSession, role: &str) -> Answer<Option<(bool, String)>> {
     let rows = session.rows(ROLE, &[&role]).await?;
     Ok(rows
         .into_iter()

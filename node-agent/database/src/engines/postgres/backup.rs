@@ -1,11 +1,11 @@
 //! Backup sets of PostgreSQL: a dump, unless the cluster file chooses another kind.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::copy_of,
     dump::What,
     equal::Compared,
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::{DUMP, UNLOCK, drop_database},
     restore_point::RestorePoint,
     session::Purpose,
@@ -16,15 +16,15 @@ use crate::{
     acts::{Copies, Made, Proven, Reach as _, Reached as _, no_copy},
     backup::{
         dump_of_copy::Make,
-        manifest::{Proof, Reprinted},
+        manifest::{BackupVerification, Reprinted},
         set::BackupSet,
         space,
     },
-    lockout::{ledger::DoorState, login::LOGIN_MAX},
+    lockout::{fencing_table::LockoutState, login::LOGIN_MAX},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::{cluster::WayBack, ids::ClusterId};
+use lockkeeper_core::{cluster::BackupMethod, ids::ClusterId};
 use std::{path::Path, time::Duration};
 
 /// Before PostgreSQL 15 counters are read from a file that may be half a second old. The last writes of the application would
@@ -33,7 +33,7 @@ const COUNTERS_LAG: Duration = Duration::from_millis(600);
 
 impl Postgres {
     /// Refuses when a dump may find no room on this host.
-    pub(super) async fn dump_room(&self, found: &Found) -> Answer<()> {
+    pub(super) async fn dump_room(&self, found: &ConnectedServers) -> Answer<()> {
         let target = self.inspector(found).await?;
         let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
         space::enough(&self.backups()?, size.parse().unwrap_or(0))
@@ -42,44 +42,51 @@ impl Postgres {
 
 #[async_trait]
 impl Copies for Postgres {
-    async fn room(&self, found: &Found) -> Answer<()> {
-        match self.spec.way_back {
-            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
-                self.dump_room(found).await
-            }
-            WayBack::Copy => self.server_room(found).await.map(drop),
-            WayBack::Program(_) => Ok(()),
+    async fn room(&self, found: &ConnectedServers) -> Answer<()> {
+        match self.spec.backup_method {
+            BackupMethod::Dump
+            | BackupMethod::Auto
+            | BackupMethod::Snapshot
+            | BackupMethod::Tablespaces { .. } => self.dump_room(found).await,
+            BackupMethod::Copy => self.server_room(found).await.map(drop),
+            BackupMethod::Program(_) => Ok(()),
         }
     }
 
-    async fn counted(&self, found: &Found) {
+    async fn counted(&self, found: &ConnectedServers) {
         if found.primary.session.version < 15 {
             tokio::time::sleep(COUNTERS_LAG).await;
         }
     }
 
-    async fn take(&self, found: &Found, directory: &Path, work: &Work) -> Answer<Made> {
-        let (mut make, properties) = match self.spec.way_back {
-            WayBack::Copy => self.copy_files(found, work).await?,
-            WayBack::Program(_) => self.take_point(found).await?,
-            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
+    async fn take(&self, found: &ConnectedServers, directory: &Path, work: &Work) -> Answer<Made> {
+        let (mut make, properties) = match self.spec.backup_method {
+            BackupMethod::Copy => self.copy_files(found, work).await?,
+            BackupMethod::Program(_) => self.take_point(found).await?,
+            BackupMethod::Dump
+            | BackupMethod::Auto
+            | BackupMethod::Snapshot
+            | BackupMethod::Tablespaces { .. } => {
                 let target = self.inspector(found).await?;
                 self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
                 self.noted(found, &target).await?
             }
         };
         // The backup holds the lockout. A rollback lifts that by the fencing table; whoever has only the backup needs this.
-        if let Some(door) =
-            found.ledger().await?.door(&work.cluster).filter(|door| door.state != DoorState::Open)
+        if let Some(lockout) = found
+            .fencing_rows()
+            .await?
+            .lockout(&work.cluster)
+            .filter(|lockout| lockout.state != LockoutState::Open)
         {
-            make.insert(UNLOCK.to_owned(), Taken::parse(&door.captured)?.unlocking());
+            make.insert(UNLOCK.to_owned(), Taken::parse(&lockout.captured)?.unlocking());
         }
         Ok((make, properties))
     }
 
     async fn prove(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         set: &BackupSet,
         scratch: &str,
         group: &ClusterId,
@@ -97,7 +104,7 @@ impl Copies for Postgres {
         }
         let (instance, login) = (&found.primary.instance, &found.login);
         let target = self.target(instance, login, Purpose::ReadAll).await?;
-        let server = Server::open(instance, login, Purpose::Restore).await?.session;
+        let server = ServerSession::open(instance, login, Purpose::Restore).await?.session;
         self.sweep_scratch(&server, group).await?;
         // A full disk would stop the server for everybody on it.
         self.server_room(found).await?;
@@ -124,7 +131,7 @@ impl Copies for Postgres {
 
     async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
         let Some(copy) = copy_of(set) else { return Ok(()) };
-        let found = self.find_answering(Purpose::Ledger).await?.0;
+        let found = self.find_answering(Purpose::FencingTable).await?.0;
         let is_live = super::copy_renamed::present_name(&found.primary.session, set).await?.as_ref()
             == Some(&self.spec.name);
         if is_live || super::lost_copy::is_lost(&found, set, copy).await? {
@@ -133,13 +140,13 @@ impl Copies for Postgres {
         self.check_copy(&found, copy, set).await
     }
 
-    async fn server_copies(&self, found: &Found, group: &ClusterId) -> Answer<Vec<String>> {
+    async fn server_copies(&self, found: &ConnectedServers, group: &ClusterId) -> Answer<Vec<String>> {
         self.own_databases(&found.primary.session, "copy", &self.copy_mark(group)).await
     }
 
-    async fn drop_copy(&self, found: &Found, name: &str) -> Answer<()> {
+    async fn drop_copy(&self, found: &ConnectedServers, name: &str) -> Answer<()> {
         drop_database(
-            &Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session,
+            &ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session,
             name,
         )
         .await
@@ -147,8 +154,8 @@ impl Copies for Postgres {
 
     async fn dump_copy(
         &self,
-        found: &Found,
-        (set, proof): (&BackupSet, &Proof),
+        found: &ConnectedServers,
+        (set, proof): (&BackupSet, &BackupVerification),
         directory: &Path,
         scratch: &str,
     ) -> Answer<(Make, Proven)> {
@@ -157,8 +164,8 @@ impl Copies for Postgres {
     }
 
     async fn forget(&self, set: &BackupSet) -> Answer<()> {
-        match (RestorePoint::of(set), &self.spec.way_back) {
-            (Some(point), WayBack::Program(_)) => self.forget_point(&point).await,
+        match (RestorePoint::of(set), &self.spec.backup_method) {
+            (Some(point), BackupMethod::Program(_)) => self.forget_point(&point).await,
             // Of a program that the cluster file names no longer nothing can be asked.
             _ => Ok(()),
         }

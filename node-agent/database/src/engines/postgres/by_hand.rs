@@ -9,13 +9,13 @@ use crate::{
     Answer,
     acts::repair::{forget_attempt, row},
     lockout::{
-        ledger::{DoorRow, GrantRow},
+        fencing_table::{GrantRow, LockoutRow},
         login::login_name,
     },
     shared::shell::{first_instance, word},
 };
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, WayBack},
+    cluster::{BackupMethod, DatabaseSpec},
     ids::{ClusterId, DatabaseName, Token},
 };
 
@@ -42,15 +42,18 @@ fn program(command: &[String]) -> String {
 
 /// A dump, a restore point, or a copy at the server while nobody is in.
 pub fn backup(spec: &DatabaseSpec, dump: &str) -> String {
-    match &spec.way_back {
-        WayBack::Program(command) => {
+    match &spec.backup_method {
+        BackupMethod::Program(command) => {
             format!("{} save by_hand_$(date +%s)   # write down the POINT that it prints", program(command))
         }
-        WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
+        BackupMethod::Dump
+        | BackupMethod::Auto
+        | BackupMethod::Snapshot
+        | BackupMethod::Tablespaces { .. } => {
             let program = client("pg_dump", spec);
             format!("{program} --format=custom --file={} {}", word(dump), word(&spec.name))
         }
-        WayBack::Copy => {
+        BackupMethod::Copy => {
             let copy = sql::name(&format!("{}_by_hand", spec.name));
             psql(spec, "postgres", &format!("create database {copy} template {}", sql::name(&spec.name)))
         }
@@ -60,10 +63,10 @@ pub fn backup(spec: &DatabaseSpec, dump: &str) -> String {
 /// Brings what a set holds back as the database `restored`.
 pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> {
     let name = sql::name(restored);
-    match &spec.way_back {
-        WayBack::Program(command) => {
+    match &spec.backup_method {
+        BackupMethod::Program(command) => {
             let (program, dump) = (program(command), format!("{}/{restored}.dump", spec.backups));
-            let by_dump = DatabaseSpec { way_back: WayBack::Dump, ..spec.clone() };
+            let by_dump = DatabaseSpec { backup_method: BackupMethod::Dump, ..spec.clone() };
             let mut lines = vec![
                 format!(
                     "{program} open POINT   # \"point\" under \"make\" in the manifest; it prints PORT or HOST:PORT"
@@ -74,7 +77,10 @@ pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> 
             lines.extend(self::restored(&by_dump, restored, &dump));
             lines
         }
-        WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => vec![
+        BackupMethod::Dump
+        | BackupMethod::Auto
+        | BackupMethod::Snapshot
+        | BackupMethod::Tablespaces { .. } => vec![
             "# OWNER, ENCODING, COLLATE, CTYPE: under \"make\" in the manifest".to_owned(),
             psql(
                 spec,
@@ -91,7 +97,7 @@ pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> 
                 word(dump)
             ),
         ],
-        WayBack::Copy => vec![
+        BackupMethod::Copy => vec![
             "# OWNER and COPY, the database that holds the backup: under \"make\" in the manifest".to_owned(),
             psql(spec, "postgres", &format!("create database {name} owner \"OWNER\" template \"COPY\"")),
         ],
@@ -127,7 +133,7 @@ pub fn close(spec: &DatabaseSpec, database: &str) -> String {
 }
 
 /// Everybody out; `end` is the line that ends sessions.
-pub fn shut(spec: &DatabaseSpec, end: String) -> Vec<String> {
+pub fn lock_out(spec: &DatabaseSpec, end: String) -> Vec<String> {
     let mut lines = vec![
         "# write down who may connect (an empty datacl: everybody); you restore it at the end:".to_owned(),
         privileges(spec),
@@ -169,7 +175,7 @@ pub fn open(
     };
     let mut statements = vec![crate::engines::postgres::watch::release(&spec.name)];
     let database = sql::name(&spec.name);
-    if taken.template == Some(false) || taken.in_ledger.is_some() {
+    if taken.template == Some(false) || taken.in_fencing_table.is_some() {
         statements.push(format!("alter database {database} is_template false"));
     }
     statements.extend(taken.grants(&database));
@@ -177,9 +183,9 @@ pub fn open(
     statements.extend(logins.map(|login| format!("alter role {} login", sql::name(login))));
     let mut lines: Vec<String> =
         statements.iter().map(|statement| psql(spec, "postgres", statement)).collect();
-    if taken.in_ledger.is_some() {
+    if taken.in_fencing_table.is_some() {
         lines.push("# the list was too long for the log; the fencing table has it:".to_owned());
-        lines.push(psql(spec, "lockkeeper", &from_ledger(spec, group)));
+        lines.push(psql(spec, "lockkeeper", &from_fencing_table(spec, group)));
         lines.extend(alter_superuser(spec, "login"));
     }
     lines.push(privileges(spec));
@@ -188,7 +194,7 @@ pub fn open(
 
 /// Gives back to every role what the ledger holds of it, as the owner. The ledger is asked by name: a set that was restored by
 /// hand is another database to it.
-fn from_ledger(spec: &DatabaseSpec, group: &ClusterId) -> String {
+fn from_fencing_table(spec: &DatabaseSpec, group: &ClusterId) -> String {
     format!(
         "do $$ declare way jsonb; who text; begin for way in select jsonb_array_elements(d.captured::jsonb->{connect}) from \
          (select captured from ledger_1.door join ledger_1.target using (system, database) where grp = {group} and name = {name} \
@@ -210,7 +216,7 @@ fn from_ledger(spec: &DatabaseSpec, group: &ClusterId) -> String {
 }
 
 /// Takes the way in of a grant's holder away; `end` makes the line that ends the sessions of a login.
-pub fn holder_out(
+pub fn lock_out_migration(
     spec: &DatabaseSpec,
     name: &DatabaseName,
     token: Token,
@@ -236,8 +242,8 @@ pub(super) fn remove_login(spec: &DatabaseSpec, attempt: &GrantRow, login: &str)
 }
 
 /// The command that ends a lockout outside of a rollout.
-pub(super) fn unlock(_name: &DatabaseName, spec: &DatabaseSpec, door: &DoorRow) -> Answer<String> {
-    let mut taken = Taken::parse(&door.captured)?;
+pub(super) fn unlock(_name: &DatabaseName, spec: &DatabaseSpec, lockout: &LockoutRow) -> Answer<String> {
+    let mut taken = Taken::parse(&lockout.captured)?;
     taken.connect.get_or_insert_default().append(&mut taken.since);
     let logins: Vec<String> = taken
         .logins
@@ -248,7 +254,7 @@ pub(super) fn unlock(_name: &DatabaseName, spec: &DatabaseSpec, door: &DoorRow) 
     // One transaction, which fails if it is run again during a later rollout.
     let statements = format!(
         "do $lk$ begin update ledger_1.door set state = 'open' {}; if not found then raise 'this lockout has ended'; end if; end $lk$; {}; {}{}",
-        row(&sql::literal(&door.group.0), door.token),
+        row(&sql::literal(&lockout.group.0), lockout.token),
         watch::release(&spec.name),
         taken.unlocking().replace("{database}", &sql::name(&spec.name)),
         logins.concat()

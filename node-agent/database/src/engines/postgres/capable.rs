@@ -2,13 +2,13 @@
 //! administrator may not make logins, or that the programs are older than the server.
 
 use super::{
-    Found, Postgres, catalog,
+    ConnectedServers, Postgres, catalog,
     dump::What,
     equal::otherwise,
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::drop_database,
     rights::readable,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
     slots, sql,
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     shared::workspace::Workspace,
 };
 use async_trait::async_trait;
-use lockkeeper_core::{cluster::WayBack, observe::BACKUP_ADVICE, plan::trial::faster_backup};
+use lockkeeper_core::{cluster::BackupMethod, observe::BACKUP_ADVICE, plan::trial::faster_backup};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Rows of the table that is dumped and restored.
@@ -50,7 +50,7 @@ enum Tried {
 #[async_trait]
 impl Checks for Postgres {
     /// A restore costs the server a database, whose end is a checkpoint for everybody on it.
-    async fn try_out(&self, found: &Found, restores: bool) -> Vec<(&'static str, Answer<String>)> {
+    async fn try_out(&self, found: &ConnectedServers, restores: bool) -> Vec<(&'static str, Answer<String>)> {
         let session = &found.primary.session;
         let rights = match self.rights(session, &found.login.user).await {
             Ok(told) => self.enters_copies(found).await.map(|()| told),
@@ -59,10 +59,10 @@ impl Checks for Postgres {
         let mut acts = vec![
             ("rights of the login", rights),
             ("create and drop a login", make_login(session).await),
-            ("lock out all clients", self.could_shut(found).await),
+            ("lock out all clients", self.can_lock_out(found).await),
             ("end a session", self.end_session(found).await),
         ];
-        let dumps = self.spec.way_back != WayBack::Copy;
+        let dumps = self.spec.backup_method != BackupMethod::Copy;
         let locks = async { super::room::locks::enough(&self.inspector(found).await?, dumps).await }.await;
         let sessions = match self.parallel_jobs().filter(|_| dumps) {
             Some(jobs) => {
@@ -73,14 +73,14 @@ impl Checks for Postgres {
         let restores = restores && locks.is_ok() && sessions.is_ok();
         acts.extend(locks.err().map(|refusal| ("lock all tables", Err(refusal))));
         acts.extend(sessions.err().map(|refusal| ("open a session for each job", Err(refusal))));
-        match self.spec.way_back {
-            WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
+        match self.spec.backup_method {
+            BackupMethod::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
             // A restore point comes back by a dump, too.
-            WayBack::Dump
-            | WayBack::Auto
-            | WayBack::Program(_)
-            | WayBack::Snapshot
-            | WayBack::Tablespaces { .. } => {
+            BackupMethod::Dump
+            | BackupMethod::Auto
+            | BackupMethod::Program(_)
+            | BackupMethod::Snapshot
+            | BackupMethod::Tablespaces { .. } => {
                 acts.push(("work with the engine's programs", self.programs(found).await));
                 if restores {
                     acts.extend(self.come_back(found).await);
@@ -89,7 +89,7 @@ impl Checks for Postgres {
             }
         }
         acts.extend(self.backup_advice(found).await.map(|advice| (BACKUP_ADVICE, Ok(advice))));
-        if matches!(self.spec.way_back, WayBack::Program(_)) {
+        if matches!(self.spec.backup_method, BackupMethod::Program(_)) {
             acts.push(("ask the backup program", self.could_save(found).await));
         }
         acts.push(("disk space on the server", self.check_server_room(found).await));
@@ -109,12 +109,12 @@ impl Checks for Postgres {
 
 impl Postgres {
     /// For `check`: what would make the outage much shorter.
-    async fn backup_advice(&self, found: &Found) -> Option<String> {
-        if !matches!(self.spec.way_back, WayBack::Dump | WayBack::Auto) {
+    async fn backup_advice(&self, found: &ConnectedServers) -> Option<String> {
+        if !matches!(self.spec.backup_method, BackupMethod::Dump | BackupMethod::Auto) {
             return None;
         }
         let advice = faster_backup(self.storage(found).await.ok()?.bytes)?;
-        match (self.may_copy(found).await, self.spec.way_back.is_dump()) {
+        match (self.may_copy(found).await, self.spec.backup_method.is_dump()) {
             (Ok(_), true) => Some(advice),
             (Ok(_), false) => None,
             (Err(refusal), true) => Some(format!("{advice}, but {}", refusal.text)),
@@ -126,7 +126,7 @@ impl Postgres {
 
     /// The structure goes the way of a backup. Where it does not come back, a table of our own tells whether that lies in this
     /// database or in the server.
-    async fn come_back(&self, found: &Found) -> Vec<(&'static str, Answer<String>)> {
+    async fn come_back(&self, found: &ConnectedServers) -> Vec<(&'static str, Answer<String>)> {
         match self.structure(found).await {
             Ok(Tried::Whole(told)) => vec![("dump and restore its structure", Ok(told))],
             Ok(Tried::Open(why)) => vec![("check its structure", Ok(why))],
@@ -138,7 +138,7 @@ impl Postgres {
     }
 
     /// Whether this host's programs are there, get in and understand the server. They take no object and make none.
-    async fn programs(&self, found: &Found) -> Answer<String> {
+    async fn programs(&self, found: &ConnectedServers) -> Answer<String> {
         let (instance, login) = (&found.primary.instance, &found.login);
         let live = self.target(instance, login, Purpose::Inspect).await?;
         let workspace = Workspace::below(&self.means.data)?;
@@ -151,8 +151,9 @@ impl Postgres {
 
     /// What is in the live database, without its rows, goes the way that its backup will go. What cannot be restored is
     /// found here, and not with users out.
-    async fn structure(&self, found: &Found) -> Answer<Tried> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
+    async fn structure(&self, found: &ConnectedServers) -> Answer<Tried> {
+        let server =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
         // Two people may ask at once, and one answer is enough: the server has other work. It ends with the session.
         if server.value(ALONE, &[&self.spec.name]).await? != "true" {
             return Ok(Tried::Open("another check is restoring it right now".to_owned()));
@@ -173,7 +174,12 @@ impl Postgres {
         }
     }
 
-    async fn try_structure(&self, found: &Found, server: &Session, name: &str) -> Answer<Tried> {
+    async fn try_structure(
+        &self,
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        name: &str,
+    ) -> Answer<Tried> {
         let live = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
         readable(&live).await?;
         let mut before = catalog::read(&live).await?;
@@ -196,7 +202,7 @@ impl Postgres {
         Ok(Tried::Open("not compared, as it keeps changing: check again later".to_owned()))
     }
 
-    async fn end_session(&self, found: &Found) -> Answer<String> {
+    async fn end_session(&self, found: &ConnectedServers) -> Answer<String> {
         let victim = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let pid = victim.value("select pg_backend_pid()::text", &[]).await?;
         let end = "select pg_terminate_backend($1::text::integer)::text";
@@ -207,8 +213,8 @@ impl Postgres {
     }
 
     /// In two databases of its own, which are dropped again whatever happens.
-    async fn dump_and_restore(&self, found: &Found) -> Answer<String> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?;
+    async fn dump_and_restore(&self, found: &ConnectedServers) -> Answer<String> {
+        let server = ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?;
         let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
         let to = format!("{from}_r");
         let workspace = Workspace::below(&self.means.data)?;
@@ -222,8 +228,8 @@ impl Postgres {
 
     async fn through(
         &self,
-        session: &Session,
-        found: &Found,
+        session: &PostgresSession,
+        found: &ConnectedServers,
         from: &str,
         to: &str,
         file: &std::path::Path,
@@ -236,15 +242,17 @@ impl Postgres {
         }
         let absent =
             |name: &str| DatabaseCode::Statement.refuse(format!("{name} vanished while it was used"));
-        let source =
-            Session::open(instance, from, login, Purpose::Restore).await?.ok_or_else(|| absent(from))?;
+        let source = PostgresSession::open(instance, from, login, Purpose::Restore)
+            .await?
+            .ok_or_else(|| absent(from))?;
         let fill = format!(
             "create table public.lk_check (id integer primary key, text text);
              insert into public.lk_check select n, md5(n::text) from generate_series(1, {ROWS}) n"
         );
         source.run(&fill).await?;
         self.dump(login, file, &source, What::Everything).await?;
-        let copy = Session::open(instance, to, login, Purpose::Inspect).await?.ok_or_else(|| absent(to))?;
+        let copy =
+            PostgresSession::open(instance, to, login, Purpose::Inspect).await?.ok_or_else(|| absent(to))?;
         self.load(login, file, &copy, None, true).await?;
         let digest = "select count(*)::text || ' rows, ' || md5(string_agg(text, ',' order by id)) from public.lk_check";
         let (there, here) = (source.value(digest, &[]).await?, copy.value(digest, &[]).await?);
@@ -254,7 +262,7 @@ impl Postgres {
         Ok(format!("{ROWS} rows were restored unchanged"))
     }
 
-    async fn room(&self, found: &Found) -> Answer<String> {
+    async fn room(&self, found: &ConnectedServers) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes: u64 = size.parse().map_err(|_| {
@@ -267,7 +275,7 @@ impl Postgres {
 }
 
 /// In one transaction that is taken back: nobody ever sees the login.
-async fn make_login(session: &Session) -> Answer<String> {
+async fn make_login(session: &PostgresSession) -> Answer<String> {
     let name = sql::name(&format!("{PREFIX}{}", uuid::Uuid::now_v7().simple()));
     let tried = session
         .run(&format!(
@@ -289,7 +297,7 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-async fn sweep(session: &Session) -> Answer<()> {
+async fn sweep(session: &PostgresSession) -> Answer<()> {
     let marked = "select datname::text, shobj_description(oid, 'pg_database') from pg_database
                   where datname like 'lk\\_check\\_%' and shobj_description(oid, 'pg_database') like 'lockkeeper check %'";
     for row in session.rows(marked, &[]).await? {

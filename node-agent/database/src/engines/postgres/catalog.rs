@@ -7,13 +7,13 @@
 use super::{
     further::{self, sorted},
     marked::{Catalog, generated, later, object, options, printed, printed_of, property, state},
-    session::Session,
+    session::PostgresSession,
     trial::lasts,
 };
 use crate::Answer;
 
 /// Reads the catalog of the session's database: everything in it.
-pub async fn read(session: &Session) -> Answer<Catalog> {
+pub async fn read(session: &PostgresSession) -> Answer<Catalog> {
     let mut catalog = Catalog::default();
     for (section, sql) in sections_sql() {
         catalog.first.insert(section, session.column(&sql, &[]).await?);
@@ -26,7 +26,7 @@ pub async fn read(session: &Session) -> Answer<Catalog> {
 }
 
 /// Reads what the server keeps of the database `name` outside of it; any session of the server can.
-pub async fn frame(session: &Session, name: &str) -> Answer<Catalog> {
+pub async fn frame(session: &PostgresSession, name: &str) -> Answer<Catalog> {
     let mut catalog = Catalog::default();
     for (section, sql) in frame_sql() {
         catalog.first.insert(section, session.column(&sql, &[&name]).await?);

@@ -6,15 +6,15 @@
 //! copies, and shortens files as soon as that is done.
 
 use super::{
-    Found, Postgres, catalog,
+    ConnectedServers, Postgres, catalog,
     copy_check::{EPOCH, allow_connections, while_open},
     equal::subscriptions,
-    ledger::Server,
+    fencing_table::ServerSession,
     lost_copy::RETAKEN,
     restore::{Source, drop_database, give_settings, properties, settle},
     room::Storage,
     sequences,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
     shared, sql,
     swap::alone_in,
     timescale,
@@ -25,7 +25,7 @@ use crate::{
     acts::{Made, Proven},
     backup::{
         compare::Description,
-        manifest::{COPY, Proof, Reprinted},
+        manifest::{BackupVerification, COPY, Reprinted},
         set::BackupSet,
         space,
     },
@@ -72,19 +72,24 @@ pub(super) fn is_exact(held: &str) -> bool {
 }
 
 /// What a database is by its catalog alone, for sets whose rows nobody compares.
-pub(super) async fn outline(session: &Session) -> Answer<String> {
+pub(super) async fn outline(session: &PostgresSession) -> Answer<String> {
     Ok(text(&catalog::read(session).await?.whole()))
 }
 
 /// The same, read in the way in which `proven` was: sets of 0.2.0 include the positions of sequences.
-pub(super) async fn outline_like(session: &Session, proven: &str) -> Answer<String> {
+pub(super) async fn outline_like(session: &PostgresSession, proven: &str) -> Answer<String> {
     let catalog = catalog::read(session).await?;
     let whole = text(&catalog.whole());
     Ok(if whole == proven { whole } else { text(&catalog.replicated()) })
 }
 
 /// Refuses unless the session's database is what `copy` was verified as. Sequences may stand further on.
-pub(super) async fn as_verified(session: &Session, copy: &str, set: &BackupSet, proof: &Proof) -> Answer<()> {
+pub(super) async fn as_verified(
+    session: &PostgresSession,
+    copy: &str,
+    set: &BackupSet,
+    proof: &BackupVerification,
+) -> Answer<()> {
     let held = outline_like(session, &proof.content).await?;
     if held != proof.content {
         return Err(DatabaseCode::BackupDiffers
@@ -100,7 +105,7 @@ pub(super) async fn as_verified(session: &Session, copy: &str, set: &BackupSet, 
 }
 
 /// Refuses if the server has counted a write to the session's database, which is `copy`.
-pub(super) async fn unwritten(session: &Session, copy: &str) -> Answer<()> {
+pub(super) async fn unwritten(session: &PostgresSession, copy: &str) -> Answer<()> {
     match session.value(WRITTEN, &[]).await?.as_str() {
         "0" => Ok(()),
         written => Err(DatabaseCode::BackupDiffers
@@ -117,7 +122,7 @@ fn text(catalog: &Description) -> String {
 ///
 /// Before version 15 the log says only "copy this directory", which is replayed with whatever the directory holds by then. A running base
 /// backup and a standby that is cut off do not show, so that is safe only where the log is too small for either.
-pub(super) async fn why_no_copy(session: &Session) -> Answer<Option<String>> {
+pub(super) async fn why_no_copy(session: &PostgresSession) -> Answer<Option<String>> {
     let [version, level] =
         ["server_version_num", "wal_level"].map(|name| format!("select current_setting('{name}')"));
     let version = session.value(&version, &[]).await?.parse().unwrap_or(0);
@@ -138,7 +143,7 @@ fn why_unsafe(version: u32, wal_level: &str) -> Option<&'static str> {
 
 /// Where the system sorts in another way since its last upgrade, a server refuses to copy a database, unless the copy says the same of
 /// itself: it is as good as the original.
-async fn sorted_by(server: &Session, database: &str) -> Answer<String> {
+async fn sorted_by(server: &PostgresSession, database: &str) -> Answer<String> {
     let version =
         "select coalesce(to_jsonb(d)->>'datcollversion', '') from pg_database d where d.datname = $1";
     let version = server.value(version, &[&database]).await?;
@@ -158,7 +163,7 @@ impl Postgres {
     }
 
     /// Refuses unless the login may copy `database`.
-    pub(super) async fn has_right_to_copy(&self, found: &Found, database: &str) -> Answer<()> {
+    pub(super) async fn has_right_to_copy(&self, found: &ConnectedServers, database: &str) -> Answer<()> {
         if found.primary.session.value(MAY_COPY, &[&database]).await? == "true" {
             return Ok(());
         }
@@ -169,7 +174,7 @@ impl Postgres {
     }
 
     /// Beforehand nobody can copy it. But it is known whether that is safe, who may, and whether a restore could give it its settings back.
-    pub(super) async fn may_copy(&self, found: &Found) -> Answer<String> {
+    pub(super) async fn may_copy(&self, found: &ConnectedServers) -> Answer<String> {
         let (session, name) = (&found.primary.session, &self.spec.name);
         refuse_unsafe(session).await?;
         self.has_right_to_copy(found, name).await?;
@@ -186,7 +191,7 @@ impl Postgres {
     }
 
     /// Copies the live database while nobody is in it.
-    pub(super) async fn copy_files(&self, found: &Found, work: &Work) -> Answer<Made> {
+    pub(super) async fn copy_files(&self, found: &ConnectedServers, work: &Work) -> Answer<Made> {
         let (name, server) = (self.database_for("copy", work.token), &found.primary.session);
         if name.len() > LOGIN_MAX {
             return Err(DatabaseCode::LoginName.refuse(format!("{name} is too long for a database's name")));
@@ -213,12 +218,19 @@ impl Postgres {
 
     /// Makes `to` a copy of `from`, into which nobody comes until it is done. The copy is closed, and only Lockkeeper could enter it.
     /// Ends before the server's disk is full.
-    pub(super) async fn duplicate(&self, found: &Found, from: &str, to: &str, mark: &str) -> Answer<()> {
+    pub(super) async fn duplicate(
+        &self,
+        found: &ConnectedServers,
+        from: &str,
+        to: &str,
+        mark: &str,
+    ) -> Answer<()> {
         let places = std::future::ready(self.storage(found).await.map(Storage::places));
         // The server would look only every tenth of a second whether our own session is gone.
         self.leave();
-        let open = |purpose| Server::open(&found.primary.instance, &found.login, purpose);
-        let (server, other) = (open(Purpose::Restore).await?.session, open(Purpose::Ledger).await?.session);
+        let open = |purpose| ServerSession::open(&found.primary.instance, &found.login, purpose);
+        let (server, other) =
+            (open(Purpose::Restore).await?.session, open(Purpose::FencingTable).await?.session);
         // Otherwise the server finishes the copy of a client that has gone, and keeps everybody out of the database meanwhile.
         let _not_on_every_server = server.try_run("set client_connection_check_interval = 200").await?;
         let name = sql::name(to);
@@ -239,9 +251,9 @@ impl Postgres {
     }
 
     /// That the copy is there, and is by its catalog what the live database is, and was not written to.
-    pub(super) async fn prove_files(&self, found: &Found, copy: &str) -> Answer<Proven> {
+    pub(super) async fn prove_files(&self, found: &ConnectedServers, copy: &str) -> Answer<Proven> {
         let (instance, login) = (&found.primary.instance, &found.login);
-        let server = Server::open(instance, login, Purpose::Restore).await?.session;
+        let server = ServerSession::open(instance, login, Purpose::Restore).await?.session;
         let compared = async {
             let beside = self.in_copy(found, copy).await?;
             let live = self.target(instance, login, Purpose::ReadAll).await?;
@@ -261,10 +273,10 @@ impl Postgres {
     /// Puts what the copy holds into the new database `beside`. The copy stays: it may be needed once more.
     pub(super) async fn copy_back(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         (copy, source): (&str, Source<'_>),
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
         beside: &str,
         mark: &str,
     ) -> Answer<()> {
@@ -289,7 +301,7 @@ impl Postgres {
     }
 }
 
-async fn refuse_unsafe(session: &Session) -> Answer<()> {
+async fn refuse_unsafe(session: &PostgresSession) -> Answer<()> {
     why_no_copy(session).await?.map_or(Ok(()), |why| Err(DatabaseCode::Unsupported.refuse(why)))
 }
 

@@ -1,13 +1,13 @@
 //! What becomes of a holder's login when its grant is closed.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     admit::{mark, role_of},
     connect,
-    ledger::Act,
+    fencing_table::FencedTransaction,
     sql,
 };
-use crate::{Answer, DatabaseCode, acts::Closes, lockout::ledger::LedgerRows};
+use crate::{Answer, DatabaseCode, acts::Closes, lockout::fencing_table::FencingRows};
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
 use tokio_postgres::error::SqlState;
@@ -19,7 +19,7 @@ const CLOSED_BY: &str = "select (count(*) > 0)::text from ledger_1.audit
 
 #[async_trait]
 impl Closes for Postgres {
-    async fn keep_holder_out(&self, work: &Work, act: &Act<'_>, login: &str) -> Answer<()> {
+    async fn keep_migration_out(&self, work: &Work, act: &FencedTransaction<'_>, login: &str) -> Answer<()> {
         let (session, name) = (act.session(), self.spec.name.as_str());
         if let Some((_can_login, comment)) = role_of(session, login).await?
             && comment == mark(&work.cluster)
@@ -35,7 +35,12 @@ impl Closes for Postgres {
         connect::hold(act, &work.cluster, name, None).await
     }
 
-    async fn drop_holder(&self, work: &Work, act: &Act<'_>, login: &str) -> Answer<String> {
+    async fn drop_migration_login(
+        &self,
+        work: &Work,
+        act: &FencedTransaction<'_>,
+        login: &str,
+    ) -> Answer<String> {
         let session = act.session();
         if role_of(session, login).await?.is_none_or(|(_, comment)| comment != mark(&work.cluster)) {
             return Ok("never created".to_owned());
@@ -55,11 +60,11 @@ impl Closes for Postgres {
         }
     }
 
-    async fn left_of_holder(
+    async fn left_of_migration(
         &self,
         work: &Work,
-        found: &Found,
-        _rows: &LedgerRows,
+        found: &ConnectedServers,
+        _rows: &FencingRows,
         login: &str,
     ) -> Answer<Option<&'static str>> {
         Ok(match role_of(&found.primary.session, login).await? {
@@ -75,7 +80,7 @@ impl Closes for Postgres {
         format!("attempt {}: ", work.attempt.0)
     }
 
-    async fn closed_by_this(&self, work: &Work, found: &Found) -> Answer<bool> {
+    async fn closed_by_this(&self, work: &Work, found: &ConnectedServers) -> Answer<bool> {
         let (generation, index) = (work.token.generation.0.to_string(), work.token.index.0.to_string());
         let (place, attempt) = (&found.place, Self::by_attempt(work));
         let closed = found

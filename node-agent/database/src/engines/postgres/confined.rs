@@ -4,7 +4,7 @@
 //! because a function can reset it. So each query runs inside a temporary SECURITY DEFINER function that belongs to the application's role,
 //! where the server refuses every change of role. It is then rolled back, as triggers and cursors that it left would run at a commit.
 
-use super::{errors::DENIED, session::Session, settings::written, sql};
+use super::{errors::DENIED, session::PostgresSession, settings::written, sql};
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::cluster::DatabaseSpec;
 
@@ -95,7 +95,7 @@ impl<'a> Reader<'a> {
 
 /// A transaction for such queries. It is never committed.
 pub(super) struct Confined<'s> {
-    session: &'s Session,
+    session: &'s PostgresSession,
     /// None on a standby, which can create no function: see [`tables_that_run_code`].
     means: Option<Means>,
 }
@@ -108,7 +108,7 @@ struct Means {
 
 impl<'s> Confined<'s> {
     /// All queries see one moment: the one that another session exported, if it is given.
-    pub async fn begin(session: &'s Session, moment: Option<&str>) -> Answer<Self> {
+    pub async fn begin(session: &'s PostgresSession, moment: Option<&str>) -> Answer<Self> {
         // The database's owner can switch on what makes the planner read check constraints.
         session.run("set search_path = pg_catalog; set constraint_exclusion = off").await?;
         let is_standby = session.is_in_recovery().await?;
@@ -182,7 +182,7 @@ impl<'s> Confined<'s> {
     }
 }
 
-async fn prepare(session: &Session) -> Answer<Means> {
+async fn prepare(session: &PostgresSession) -> Answer<Means> {
     let (facts, mut statements) =
         futures::try_join!(session.texts::<3>(SESSION), session.column(PREPARATIONS, &[]))?;
     let [is_superuser, has_triggers, database] = facts.into_iter().next().unwrap_or_default();
@@ -201,14 +201,14 @@ async fn prepare(session: &Session) -> Answer<Means> {
 
 /// Some of the tables that must not be read on a standby, because their indexes, statistics or casts call functions of the application.
 #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
-pub(super) async fn tables_that_run_code(session: &Session) -> Answer<Vec<String>> {
+pub(super) async fn tables_that_run_code(session: &PostgresSession) -> Answer<Vec<String>> {
     session.column(RUN_CODE, &[]).await
 }
 
 /// The one value of an operator's query, in a new session that still has its login's usual search path. It runs as the application's
 /// role, or as `stand_in` in a trial's copy.
 pub(super) async fn operators_value(
-    session: Session,
+    session: PostgresSession,
     spec: &DatabaseSpec,
     stand_in: Option<&str>,
     query: &str,

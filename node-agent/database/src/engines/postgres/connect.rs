@@ -2,15 +2,15 @@
 //! has another database on this server notices nothing.
 
 use super::{
-    ledger::Act,
-    session::Session,
+    fencing_table::FencedTransaction,
+    session::PostgresSession,
     sql,
     taken::{ConnectGrant, PUBLIC, Taken},
 };
 use crate::{
     Answer, DatabaseCode,
     acts::Acting,
-    lockout::ledger::{DoorRow, DoorState},
+    lockout::fencing_table::{LockoutRow, LockoutState},
 };
 use lockkeeper_core::ids::ClusterId;
 use std::collections::BTreeSet;
@@ -40,7 +40,11 @@ const IS_TEMPLATE: &str = "select datistemplate::text from pg_database where dat
 const ENABLED: &str = "select rolname::text from pg_roles where rolcanlogin and rolname = any($1)";
 
 /// Adds the application's `superuser` to what is taken, if it may log in. No privilege keeps it out, so it loses LOGIN.
-pub async fn add_superuser(session: &Session, taken: &mut Taken, superuser: Option<&str>) -> Answer<()> {
+pub async fn add_superuser(
+    session: &PostgresSession,
+    taken: &mut Taken,
+    superuser: Option<&str>,
+) -> Answer<()> {
     if let Some(login) = superuser {
         taken.logins.get_or_insert_default().extend(session.column(ENABLED, &[&vec![login]]).await?);
     }
@@ -48,7 +52,7 @@ pub async fn add_superuser(session: &Session, taken: &mut Taken, superuser: Opti
 }
 
 /// Who may connect.
-async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<ConnectGrant>> {
+async fn ways(session: &PostgresSession, database: &str) -> Answer<BTreeSet<ConnectGrant>> {
     let rows = session.rows(WAYS, &[&database]).await?;
     rows.into_iter()
         .map(|row| match <[Option<String>; 3]>::try_from(row) {
@@ -59,7 +63,7 @@ async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<ConnectGrant
 }
 
 /// What a door that is shut now would take; `kept` is what it keeps already.
-pub async fn would_take(session: &Session, database: &str, kept: Option<Taken>) -> Answer<Taken> {
+pub async fn would_take(session: &PostgresSession, database: &str, kept: Option<Taken>) -> Answer<Taken> {
     let mut taken = kept.unwrap_or_default();
     if taken.connect.is_none() {
         taken.connect = Some(ways(session, database).await?);
@@ -68,14 +72,14 @@ pub async fn would_take(session: &Session, database: &str, kept: Option<Taken>) 
     Ok(taken)
 }
 
-/// Takes the privilege to connect from everybody but the `holder` of the open grant, and lends it to those who `stay`. What
+/// Takes the privilege to connect from everybody but the `migration_login` of the open grant, and lends it to those who `stay`. What
 /// was there at first is never forgotten, whatever is taken later.
 pub async fn take(
-    session: &Session,
+    session: &PostgresSession,
     database: &str,
     taken: &mut Taken,
     stay: &BTreeSet<String>,
-    holder: Option<&str>,
+    migration_login: Option<&str>,
 ) -> Answer<()> {
     let name = sql::name(database);
     if let Some(logins) = &taken.logins {
@@ -96,7 +100,7 @@ pub async fn take(
         }
     }
     let ours = |way: &ConnectGrant| {
-        let lent = taken.lent.contains(&way.to) || holder == Some(way.to.as_str());
+        let lent = taken.lent.contains(&way.to) || migration_login == Some(way.to.as_str());
         lent && way.by.is_empty() && !way.option
     };
     let theirs: BTreeSet<ConnectGrant> =
@@ -122,24 +126,37 @@ pub async fn take(
 
 /// Takes again what somebody gave while the door is shut, such as an upgrade's tool that grants privileges as the owner. It
 /// is given back with the rest. A door that an older build shut holds by other means.
-pub async fn hold(act: &Act<'_>, group: &ClusterId, database: &str, holder: Option<&str>) -> Answer<()> {
-    let Some(door) = act.rows.door(group).filter(|door| door.state == DoorState::Shut) else { return Ok(()) };
-    let before = Taken::parse(&door.captured)?;
+pub async fn hold(
+    act: &FencedTransaction<'_>,
+    group: &ClusterId,
+    database: &str,
+    migration_login: Option<&str>,
+) -> Answer<()> {
+    let Some(lockout) = act.rows.lockout(group).filter(|lockout| lockout.state == LockoutState::Locked)
+    else {
+        return Ok(());
+    };
+    let before = Taken::parse(&lockout.captured)?;
     if before.connect.is_none() {
         return Ok(());
     }
     let mut taken = before.clone();
-    take(act.session(), database, &mut taken, &BTreeSet::new(), holder).await?;
+    take(act.session(), database, &mut taken, &BTreeSet::new(), migration_login).await?;
     if taken == before {
         return Ok(());
     }
     tracing::warn!(database, since = ?taken.since, "CONNECT was granted during the lockout; revoked again");
-    act.put_door(&DoorRow { captured: taken.to_text()?, ..door.clone() }).await
+    act.put_lockout(&LockoutRow { captured: taken.to_text()?, ..lockout.clone() }).await
 }
 
 /// Shuts a database that takes the name of one whose door is shut, which is called `aside` from now on. What will be given
 /// back is what the earlier one had. Answers what the ledger has to hold.
-pub async fn take_over(session: &Session, database: &str, aside: &str, captured: &str) -> Answer<String> {
+pub async fn take_over(
+    session: &PostgresSession,
+    database: &str,
+    aside: &str,
+    captured: &str,
+) -> Answer<String> {
     let earlier = Taken::parse(captured)?;
     if earlier.connect.is_none() {
         return Ok(captured.to_owned());
@@ -157,9 +174,9 @@ pub async fn take_over(session: &Session, database: &str, aside: &str, captured:
 }
 
 /// Privileges of `taken` that are not there, and what else is not as it was.
-pub async fn missing(session: &Session, database: &str, taken: &Taken) -> Answer<Vec<String>> {
+pub async fn missing(session: &PostgresSession, database: &str, taken: &Taken) -> Answer<Vec<String>> {
     let mut missing: Vec<String> = Vec::new();
-    if taken.in_ledger.is_some() && !taken.is_digest_of(&would_take(session, database, None).await?)? {
+    if taken.in_fencing_table.is_some() && !taken.is_digest_of(&would_take(session, database, None).await?)? {
         missing.push("the privileges saved in the fencing table".to_owned());
     }
     if taken.connect.is_some() {
@@ -174,7 +191,7 @@ pub async fn missing(session: &Session, database: &str, taken: &Taken) -> Answer
 }
 
 /// Gives back what was taken, and takes what was lent.
-pub async fn give_back(session: &Session, database: &str, taken: &Taken) -> Answer<()> {
+pub async fn give_back(session: &PostgresSession, database: &str, taken: &Taken) -> Answer<()> {
     let name = sql::name(database);
     if taken.template == Some(false) {
         session.run(&format!("alter database {name} is_template false")).await?;
@@ -222,7 +239,7 @@ pub async fn give_back(session: &Session, database: &str, taken: &Taken) -> Answ
 }
 
 /// Every role of the session's server.
-pub async fn roles(session: &Session) -> Answer<BTreeSet<String>> {
+pub async fn roles(session: &PostgresSession) -> Answer<BTreeSet<String>> {
     Ok(session.column(ROLES, &[]).await?.into_iter().collect())
 }
 

@@ -7,15 +7,15 @@ mod hand_over;
 mod outline;
 
 use super::{
-    Found, Postgres, confined, digest,
+    ConnectedServers, Postgres, confined, digest,
     dump::What,
-    ledger::Server,
+    fencing_table::ServerSession,
     login_triggers,
     relay::{Relay, pass},
     restore::{DUMP, Source, drop_database, settle},
     restore_point::RestorePoint,
     rights::readable,
-    session::{Login, Purpose, Session, servers_limits},
+    session::{Login, PostgresSession, Purpose, servers_limits},
     sql,
     structure::unkept,
     trial_server, trial_standby,
@@ -29,7 +29,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, WayBack},
+    cluster::{BackupMethod, DatabaseSpec},
     plan::trial::{BackupChoice, Outline, TrialPart},
 };
 use secrecy::SecretString;
@@ -79,9 +79,9 @@ struct Copy {
 }
 
 impl Copy {
-    async fn session(&self, purpose: Purpose) -> Answer<Session> {
+    async fn session(&self, purpose: Purpose) -> Answer<PostgresSession> {
         let Relay { route, admin, .. } = self.relay.as_ref();
-        Session::open(&route.instance, &route.copy, admin, purpose)
+        PostgresSession::open(&route.instance, &route.copy, admin, purpose)
             .await?
             .ok_or_else(|| vanished(&route.copy))
     }
@@ -89,13 +89,13 @@ impl Copy {
 
 /// The sessions that keep others from trying the same, and from using the same trial server.
 struct Locks {
-    live: Session,
-    trial_server: Option<Session>,
+    live: PostgresSession,
+    trial_server: Option<PostgresSession>,
 }
 
 impl Locks {
     /// The one on the server of the copy.
-    fn copies(&self) -> &Session {
+    fn copies(&self) -> &PostgresSession {
         self.trial_server.as_ref().unwrap_or(&self.live)
     }
 }
@@ -271,7 +271,7 @@ impl Copier for Postgres {
 }
 
 /// Whether the session got `what` for itself.
-async fn holds(server: &Session, what: &str, within: Duration) -> Answer<bool> {
+async fn holds(server: &PostgresSession, what: &str, within: Duration) -> Answer<bool> {
     let until = Instant::now() + within;
     while server.value(ALONE, &[&what]).await? != "true" {
         if Instant::now() >= until {
@@ -283,7 +283,7 @@ async fn holds(server: &Session, what: &str, within: Duration) -> Answer<bool> {
 }
 
 /// Removes what trials left on the server under this mark.
-async fn sweep(server: &Session, mark: &str) -> Answer<()> {
+async fn sweep(server: &PostgresSession, mark: &str) -> Answer<()> {
     for row in server.rows(LEFT, &[&mark]).await? {
         match row.as_slice() {
             [Some(kind), Some(name)] if kind == "database" => drop_database(server, name).await?,
@@ -295,7 +295,7 @@ async fn sweep(server: &Session, mark: &str) -> Answer<()> {
 }
 
 /// Whether the session got a trial server for itself; then nothing is left there of other trials.
-async fn swept(there: &Session, within: Duration) -> Answer<bool> {
+async fn swept(there: &PostgresSession, within: Duration) -> Answer<bool> {
     if !holds(there, trial_server::MARK, within).await? {
         return Ok(false);
     }
@@ -304,7 +304,7 @@ async fn swept(there: &Session, within: Duration) -> Answer<bool> {
 
 impl Postgres {
     /// The sockets that the cluster file names, and those that a server on this host has. An application may use either.
-    async fn sockets(&self, found: &Found) -> Answer<Vec<Instance>> {
+    async fn sockets(&self, found: &ConnectedServers) -> Answer<Vec<Instance>> {
         // Only some logins see this row.
         const DIRECTORIES: &str = "select trim(unnest(string_to_array(setting, ','))) from pg_settings \
                                    where name = 'unix_socket_directories'";
@@ -319,18 +319,19 @@ impl Postgres {
     }
 
     /// The servers, with the one that is to hold the copy.
-    async fn find_to_try(&self, purpose: Purpose) -> Answer<Found> {
+    async fn find_to_try(&self, purpose: Purpose) -> Answer<ConnectedServers> {
         let (trial_server, found) = (self.trial_server().await?, self.find_for(purpose).await?);
         // A trial server has the same major version, and its login is a superuser.
         let without_event_triggers = found.primary.session.version >= login_triggers::SINCE;
         let trial_server =
             trial_server.map(|(instance, login)| (instance, Login { without_event_triggers, ..login }));
-        Ok(Found { trial_server, ..found })
+        Ok(ConnectedServers { trial_server, ..found })
     }
 
     /// A session on the server beside which nobody else tries an upgrade of this database; none while somebody does.
-    async fn alone(&self, found: &Found, within: Duration) -> Answer<Option<Session>> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
+    async fn alone(&self, found: &ConnectedServers, within: Duration) -> Answer<Option<PostgresSession>> {
+        let server =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
         Ok(holds(&server, &self.spec.name, within).await?.then_some(server))
     }
 
@@ -339,12 +340,12 @@ impl Postgres {
     }
 
     /// What the copy and its roles say of themselves.
-    fn mark_beside(&self, found: &Found) -> String {
+    fn mark_beside(&self, found: &ConnectedServers) -> String {
         if found.trial_server.is_some() { trial_server::MARK.to_owned() } else { self.trial_mark() }
     }
 
     /// Removes what trials of this database left on the live server and on this host.
-    async fn sweep_live(&self, server: &Session) -> Answer<()> {
+    async fn sweep_live(&self, server: &PostgresSession) -> Answer<()> {
         sweep(server, &self.trial_mark()).await?;
         self.drop_point_roles(server).await?;
         self.forget_dump().await
@@ -353,8 +354,8 @@ impl Postgres {
     /// Removes the dump, and the restore point that it was made from.
     async fn forget_dump(&self) -> Answer<()> {
         let directory = self.trial_directory()?;
-        if let (WayBack::Program(_), Some(point)) =
-            (&self.spec.way_back, RestorePoint::kept(&directory.join(POINT)))
+        if let (BackupMethod::Program(_), Some(point)) =
+            (&self.spec.backup_method, RestorePoint::kept(&directory.join(POINT)))
         {
             self.forget_point(&point).await?;
         }
@@ -366,8 +367,8 @@ impl Postgres {
     /// Backs the live database up as of one moment, restores that as `name`, and compares both. Answers its size.
     async fn copy_live(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         name: &str,
         begins: &(dyn Fn(TrialPart) + Send + Sync),
     ) -> Answer<u64> {
@@ -392,7 +393,7 @@ impl Postgres {
         let (dump, mark) = (directory.join(DUMP), self.mark_beside(found));
         begins(TrialPart::Backup);
         // The night takes the program's word, so here the whole way back is tried.
-        if matches!(self.spec.way_back, WayBack::Program(_)) {
+        if matches!(self.spec.backup_method, BackupMethod::Program(_)) {
             self.could_save(found).await?;
             let (make, properties) = self.noted(found, &live).await?;
             let point = self.save_point(found).await?;
@@ -419,7 +420,7 @@ impl Postgres {
         let restorer = if found.trial_server.is_some() { &unslowed } else { self };
         let (instance, login) = found.copies();
         let restore = restorer.restore_as(server, instance, login, source, name, &mark);
-        if matches!(self.spec.way_back, WayBack::Copy) {
+        if matches!(self.spec.backup_method, BackupMethod::Copy) {
             // At night no dump is relied on.
             drop(keeper);
             restore.await?;

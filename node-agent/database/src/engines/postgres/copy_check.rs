@@ -5,15 +5,15 @@
 //! come from one transaction, nobody else has opened it.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::{as_verified, unwritten},
-    session::Session,
+    session::PostgresSession,
     sql,
     writes::epoch_of,
 };
 use crate::{
     Answer, DatabaseCode,
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
 };
 
 /// Names the counters that a copy began with; see [`epoch_of`]. Sets of 0.5.0 and older lack it.
@@ -30,7 +30,7 @@ struct State {
     ours: Option<String>,
 }
 
-async fn state(server: &Session, copy: &str) -> Answer<State> {
+async fn state(server: &PostgresSession, copy: &str) -> Answer<State> {
     match server.rows(STATE, &[&copy]).await?.pop().as_deref() {
         Some([is_open, is_ours, comment]) => Ok(State {
             is_open: is_open.as_deref() == Some("true"),
@@ -41,7 +41,7 @@ async fn state(server: &Session, copy: &str) -> Answer<State> {
 }
 
 /// Opens or closes a copy, and leaves it known whether anybody else has.
-pub(super) async fn allow_connections(server: &Session, copy: &str, allowed: bool) -> Answer<()> {
+pub(super) async fn allow_connections(server: &PostgresSession, copy: &str, allowed: bool) -> Answer<()> {
     let name = sql::name(copy);
     let comment = state(server, copy)
         .await?
@@ -54,7 +54,7 @@ pub(super) async fn allow_connections(server: &Session, copy: &str, allowed: boo
 
 /// Runs `work` while the copy takes connections. One that turns out to be changed is closed as if somebody else had done it.
 pub(super) async fn while_open<T>(
-    server: &Session,
+    server: &PostgresSession,
     copy: &str,
     work: impl Future<Output = Answer<T>>,
 ) -> Answer<T> {
@@ -70,7 +70,12 @@ pub(super) async fn while_open<T>(
 }
 
 /// Whether the server's counters cover the whole life of the copy.
-pub(super) async fn is_counted(found: &Found, server: &Session, copy: &str, set: &BackupSet) -> Answer<bool> {
+pub(super) async fn is_counted(
+    found: &ConnectedServers,
+    server: &PostgresSession,
+    copy: &str,
+    set: &BackupSet,
+) -> Answer<bool> {
     let now = epoch_of(found, server, copy).await?;
     Ok(!now.is_empty() && set.manifest.make.get(EPOCH) == Some(&now))
 }
@@ -79,10 +84,10 @@ impl Postgres {
     /// Refuses unless the open copy is as it was verified.
     pub(super) async fn is_unchanged(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         copy: &str,
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
     ) -> Answer<()> {
         if set.manifest.make.contains_key(EPOCH)
             && state(server, copy).await?.ours.is_none()
@@ -99,7 +104,12 @@ impl Postgres {
     }
 
     /// The same for a copy that may be closed. Its dump may be under way, so it stays as open as it is.
-    pub(super) async fn check_copy(&self, found: &Found, copy: &str, set: &BackupSet) -> Answer<()> {
+    pub(super) async fn check_copy(
+        &self,
+        found: &ConnectedServers,
+        copy: &str,
+        set: &BackupSet,
+    ) -> Answer<()> {
         let (server, proof) = (&found.primary.session, set.proven_in(set.manifest.rollout)?);
         let check = self.is_unchanged(found, server, copy, (set, &proof));
         match state(server, copy).await? {
@@ -112,10 +122,10 @@ impl Postgres {
     /// Refuses unless the catalog and the counters of the copy, which has this name now, are as they were verified.
     pub(super) async fn is_pristine(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         name: &str,
         set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
     ) -> Answer<()> {
         let session = self.in_copy(found, name).await?;
         as_verified(&session, name, set, proof).await?;

@@ -1,12 +1,12 @@
 //! Dumps the server's copy after the outage, restores that beside it, and compares every row.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::OF_COPY,
     copy_check::while_open,
     dump::What,
     equal::Compared,
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::{DUMP, Source},
     session::Purpose,
 };
@@ -15,7 +15,7 @@ use crate::{
     acts::Proven,
     backup::{
         dump_of_copy::Make,
-        manifest::{Proof, Reprinted},
+        manifest::{BackupVerification, Reprinted},
         set::BackupSet,
         space,
     },
@@ -26,12 +26,13 @@ impl Postgres {
     /// See [`crate::acts::Copies::dump_copy`].
     pub(super) async fn dump_files(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         copy: &str,
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
         (directory, scratch): (&Path, &str),
     ) -> Answer<(Make, Proven)> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
+        let server =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
         let (dump, mark) = (directory.join(DUMP), self.scratch_mark(&set.manifest.cluster));
         self.sweep_scratch(&server, &set.manifest.cluster).await?;
         let work = async {

@@ -4,22 +4,22 @@
 //! which tells such an attempt how far an earlier one got.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::OID,
     copy_check::allow_connections,
     restore::{Source, settle},
-    session::Session,
+    session::PostgresSession,
     sql,
     swap::turn_out,
 };
 use crate::{
     Answer,
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     lockout::sessions::SAMPLE_GAP,
 };
 
 /// The name that the set's copy has now. None if it is gone or was taken again, or if an earlier release made it.
-pub(super) async fn present_name(session: &Session, set: &BackupSet) -> Answer<Option<String>> {
+pub(super) async fn present_name(session: &PostgresSession, set: &BackupSet) -> Answer<Option<String>> {
     let Some(oid) = set.manifest.make.get(OID) else { return Ok(None) };
     Ok(session.column("select datname::text from pg_database where oid::text = $1", &[oid]).await?.pop())
 }
@@ -29,10 +29,10 @@ impl Postgres {
     /// connections then keeps everybody out, and tells that this is done.
     pub(super) async fn prepare_copy(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         (copy, source): (&str, Source<'_>),
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
     ) -> Answer<()> {
         if server.value("select datconnlimit::text from pg_database where datname = $1", &[&copy]).await?
             == "0"

@@ -5,7 +5,7 @@
 
 use super::{
     confined::{CATALOG, Confined, READER, Reader},
-    session::Session,
+    session::PostgresSession,
     sql,
 };
 use crate::{Answer, DatabaseCode, backup::compare::Rows, trial::throttle::Rate};
@@ -61,12 +61,16 @@ pub struct Digests {
 }
 
 /// Reads every row, in one snapshot.
-pub async fn read(session: &Session) -> Answer<Digests> {
+pub async fn read(session: &PostgresSession) -> Answer<Digests> {
     read_at(session, None, None).await
 }
 
 /// The same as of the moment that another session exported, if one is given, and no faster than a rate.
-pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Option<Rate>) -> Answer<Digests> {
+pub(super) async fn read_at(
+    session: &PostgresSession,
+    moment: Option<&str>,
+    rate: Option<Rate>,
+) -> Answer<Digests> {
     let slowly = rate.map(|rate| format!(" where {}", slowed(rate, "lk_row.*"))).unwrap_or_default();
     let confined = Confined::begin(session, moment).await?;
     let (mut first, mut compared) = (Vec::new(), Vec::new());
@@ -103,14 +107,14 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
 }
 
 /// The digest of all large objects.
-pub(super) async fn large_objects(session: &Session) -> Answer<String> {
+pub(super) async fn large_objects(session: &PostgresSession) -> Answer<String> {
     let may_read = session.value(MAY_READ_PAGES, &[]).await? == "true";
     session.value(if may_read { LARGE_OBJECTS } else { LARGE_OBJECTS_ONE_BY_ONE }, &[]).await
 }
 
 /// The one row of a query that reads the application's tables.
 pub(super) async fn of_tables(
-    session: &Session,
+    session: &PostgresSession,
     confined: &Confined<'_>,
     reader: Reader<'_>,
     query: &str,

@@ -1,8 +1,8 @@
 //! Finds the primary among the listed addresses, in whichever order they are and however many of them lead to it.
 
 use super::{
-    Found, Postgres,
-    ledger::Server,
+    ConnectedServers, Postgres,
+    fencing_table::ServerSession,
     login_triggers,
     session::{Instance, Login, Purpose},
 };
@@ -19,14 +19,14 @@ const PROCESS: &str = "select pg_postmaster_start_time()::text || ' ' || current
 
 #[derive(Default)]
 struct Answers {
-    primaries: Vec<Server>,
-    standbys: Vec<Server>,
+    primaries: Vec<ServerSession>,
+    standbys: Vec<ServerSession>,
     silent: Vec<(String, Refusal)>,
 }
 
 impl Postgres {
     /// Exactly one server must take writes. Also answers why instances are silent.
-    pub(super) async fn discover(&self, purpose: Purpose) -> Answer<(Found, Vec<Refusal>)> {
+    pub(super) async fn discover(&self, purpose: Purpose) -> Answer<(ConnectedServers, Vec<Refusal>)> {
         let (login, instances) = (self.login().await?, self.instances()?);
         let is_excluded = |name: &str| self.history.as_ref().is_some_and(|history| history.excludes(name));
         let (excluded, expected): (Vec<_>, Vec<_>) = self
@@ -65,7 +65,7 @@ impl Postgres {
         let primary = primaries.swap_remove(0);
         let place = primary.place(&self.spec.name, &instances).await?;
         let login = login_triggers::avoided_by(login, &primary.session).await?;
-        Ok((Found { primary, standbys, silent, place, login, trial_server: None }, refusals))
+        Ok((ConnectedServers { primary, standbys, silent, place, login, trial_server: None }, refusals))
     }
 
     async fn ask_all(
@@ -106,20 +106,20 @@ impl Postgres {
         Ok(())
     }
 
-    async fn log_in(&self, instance: &Instance, login: &Login, purpose: Purpose) -> Answer<Server> {
+    async fn log_in(&self, instance: &Instance, login: &Login, purpose: Purpose) -> Answer<ServerSession> {
         // What may take hours has a session of its own; every look by these has a short limit.
-        let purpose = if purpose == Purpose::Restore { Purpose::Ledger } else { purpose };
+        let purpose = if purpose == Purpose::Restore { Purpose::FencingTable } else { purpose };
         match &self.means.recent {
-            Some(recent) if matches!(purpose, Purpose::Ledger | Purpose::Inspect) => {
+            Some(recent) if matches!(purpose, Purpose::FencingTable | Purpose::Inspect) => {
                 recent.server(instance, login).await
             }
-            Some(_) | None => Server::open(instance, login, purpose).await,
+            Some(_) | None => ServerSession::open(instance, login, purpose).await,
         }
     }
 }
 
 /// Refuses a primary that is not on the `known` timeline.
-pub(super) fn on_timeline(found: &Found, known: Option<u64>) -> Answer<()> {
+pub(super) fn on_timeline(found: &ConnectedServers, known: Option<u64>) -> Answer<()> {
     let (now, instance) = (found.place.timeline, &found.primary.instance);
     let Some(known) = known.filter(|known| *known != now && found.place.has_positions()) else {
         return Ok(());

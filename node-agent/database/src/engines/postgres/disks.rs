@@ -1,8 +1,8 @@
 //! Where a trial takes room on a PostgreSQL server, and how much. No question here needs more rights than a restore does.
 
 use super::{
-    Found, Postgres,
-    session::{Purpose, Session},
+    ConnectedServers, Postgres,
+    session::{PostgresSession, Purpose},
     trial_server,
 };
 use crate::{
@@ -27,16 +27,16 @@ const USAGE: &str = "
 
 /// Asks the server of the copy. The log of one that reports no position is not counted.
 struct Usages {
-    server: Session,
+    server: PostgresSession,
     has_positions: bool,
 }
 
-async fn ask<const N: usize>(server: &Session, question: &str) -> Answer<[u64; N]> {
+async fn ask<const N: usize>(server: &PostgresSession, question: &str) -> Answer<[u64; N]> {
     numbers(server.rows(question, &[]).await?.into_iter().flatten().flatten())
 }
 
 /// Who else gets the log, for people, and how much of it is kept at most. A server that does not say may keep all of it anywhere.
-async fn keepers(server: &Session) -> (Vec<&'static str>, Option<u64>) {
+async fn keepers(server: &PostgresSession) -> (Vec<&'static str>, Option<u64>) {
     let Ok([archived, standbys, slots, recycled]) = ask(server, KEEPERS).await else {
         return (vec!["the storage of the server's WAL"], None);
     };
@@ -55,7 +55,7 @@ impl Gauge for Usages {
 
 impl Postgres {
     /// Where a trial takes room. A session on the server of the copy is kept to ask how much.
-    pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
+    pub(super) async fn trial_disks(&self, found: ConnectedServers) -> Answer<Disks> {
         let there = match &found.trial_server {
             Some(server) => Some(trial_server::open(server, Purpose::Inspect).await?),
             None => None,

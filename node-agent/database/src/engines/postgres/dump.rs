@@ -5,7 +5,7 @@
 use super::{
     Postgres,
     clients::oldest_reader,
-    session::{Login, Session, login_options, servers_limits},
+    session::{Login, PostgresSession, login_options, servers_limits},
 };
 use crate::{
     Answer, DatabaseCode, ProgramRun,
@@ -75,7 +75,7 @@ impl Postgres {
         &self,
         login: &Login,
         file: &Path,
-        from: &Session,
+        from: &PostgresSession,
         what: What<'_>,
     ) -> Answer<()> {
         // Also for the structure alone, so that `check` tries the format of the backup.
@@ -114,7 +114,7 @@ impl Postgres {
         &self,
         login: &Login,
         file: &Path,
-        into: &Session,
+        into: &PostgresSession,
         list: Option<&Path>,
         in_parallel: bool,
     ) -> Answer<()> {
@@ -137,7 +137,13 @@ impl Postgres {
     }
 
     /// Writes what is in the dump `file` into `list`, one line for each object and one for what it depends on.
-    pub(super) async fn list(&self, login: &Login, file: &Path, list: &Path, beside: &Session) -> Answer<()> {
+    pub(super) async fn list(
+        &self,
+        login: &Login,
+        file: &Path,
+        list: &Path,
+        beside: &PostgresSession,
+    ) -> Answer<()> {
         let list = format!("--file={}", list.display());
         self.program(
             "pg_restore",
@@ -156,7 +162,7 @@ impl Postgres {
         login: &Login,
         file: &Path,
         (list, script): (&Path, &Path),
-        beside: &Session,
+        beside: &PostgresSession,
     ) -> Answer<()> {
         let (list, script) =
             (format!("--use-list={}", list.display()), format!("--file={}", script.display()));
@@ -169,7 +175,7 @@ impl Postgres {
         program: &str,
         arguments: &[&str],
         file: &Path,
-        server: &Session,
+        server: &PostgresSession,
         login: &Login,
         options: String,
     ) -> Answer<()> {

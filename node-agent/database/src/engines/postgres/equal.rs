@@ -1,11 +1,11 @@
 //! Whether a restored copy is the live database: what each object is, what every table holds, and what is told of the rest.
 
 use super::{
-    Found, Postgres, catalog, digest,
+    ConnectedServers, Postgres, catalog, digest,
     extensions::LeftOut,
     marked::Catalog,
     restore::{Source, settle},
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
 };
 use crate::{
     Answer, DatabaseCode,
@@ -47,14 +47,14 @@ pub(super) struct Compared {
 }
 
 /// Subscriptions that a copy rightly lacks.
-pub(super) async fn subscriptions(live: &Session) -> Answer<Vec<String>> {
+pub(super) async fn subscriptions(live: &PostgresSession) -> Answer<Vec<String>> {
     let told = |name| format!("subscription {name} is left out, as a copy must not take part in replication");
     Ok(live.column(SUBSCRIPTIONS, &[]).await?.into_iter().map(told).collect())
 }
 
 /// What a copy rightly has in another way, or has not.
 pub(super) async fn otherwise(
-    live: &Session,
+    live: &PostgresSession,
     there: &Catalog,
     beside: &Catalog,
     left_out: &[LeftOut],
@@ -81,7 +81,7 @@ pub(super) async fn otherwise(
 
 /// Everything in the session's database as one text, whatever its name and the privileges on it are.
 /// It is taken in the way in which `proven` was; a second text leaves no accepted difference out.
-pub(super) async fn inside(session: &Session, proven: &str) -> Answer<(String, String)> {
+pub(super) async fn inside(session: &PostgresSession, proven: &str) -> Answer<(String, String)> {
     let (catalog, rows) = (catalog::read(session).await?, digest::read(session).await?);
     let Some(by) = Fingerprinter::of(proven) else {
         let content = compare::content(&catalog.released(), &rows.compared);
@@ -102,9 +102,9 @@ impl Postgres {
     /// compared with its rows as they were `then`, when it was dumped; where sequences stand is of no moment, and not compared then.
     pub(super) async fn compare(
         &self,
-        found: &Found,
-        server: &Session,
-        live: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        live: &PostgresSession,
         then: Option<digest::Digests>,
         copy: (&str, Source<'_>, &[LeftOut], &str),
     ) -> Answer<Compared> {
@@ -154,9 +154,9 @@ impl Postgres {
     }
 
     /// A session that reads all of a database of ours.
-    pub(super) async fn in_copy(&self, found: &Found, name: &str) -> Answer<Session> {
+    pub(super) async fn in_copy(&self, found: &ConnectedServers, name: &str) -> Answer<PostgresSession> {
         let (instance, login) = found.copies();
-        Session::open(instance, name, login, Purpose::ReadAll)
+        PostgresSession::open(instance, name, login, Purpose::ReadAll)
             .await?
             .ok_or_else(|| DatabaseCode::BackupDiffers.refuse(format!("{name} vanished while it was read")))
     }
@@ -165,8 +165,8 @@ impl Postgres {
     /// copy that has not its privileges yet.
     pub(super) async fn held(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         name: &str,
         source: Option<Source<'_>>,
         proven: &str,

@@ -70,7 +70,7 @@ pub(super) fn failed(error: &tokio_postgres::Error) -> Refusal {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
             DatabaseCode::Admin.refuse(format!("{DENIED}{}", told(error)))
         }
-        Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::Ledger
+        Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::FencingTable
             .refuse(format!("another operation or session holds the lock: {}", told(error))),
         // 57P01 to 57P05, 25P03: the server ended the session, or is going down.
         Some(code) if code.code().starts_with("57P") || code.code() == "25P03" => {

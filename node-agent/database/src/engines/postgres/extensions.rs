@@ -1,7 +1,7 @@
 //! Extensions that can live in one database of a server only, such as a scheduler: they refuse to be made in a copy. They
 //! are left out of it, with all that lies in their own schemas, and that is said.
 
-use super::session::Session;
+use super::session::PostgresSession;
 use crate::Answer;
 use std::collections::BTreeMap;
 use tokio_postgres::error::SqlState;
@@ -36,7 +36,7 @@ pub(super) struct LeftOut {
 }
 
 /// The extensions of the session's database, for what it is made with.
-pub(super) async fn noted(session: &Session) -> Answer<Vec<(String, String)>> {
+pub(super) async fn noted(session: &PostgresSession) -> Answer<Vec<(String, String)>> {
     let rows = session.rows(EXTENSIONS, &[]).await?;
     let noted = rows.into_iter().filter_map(|row| {
         let [Some(name), schemas] = <[Option<String>; 2]>::try_from(row).ok()? else { return None };
@@ -55,7 +55,7 @@ pub(super) async fn noted(session: &Session) -> Answer<Vec<(String, String)>> {
 /// administrator's, and the application could no longer update its own. What cannot be made so is left to the restore: another
 /// schema than an empty database has, or an owner that may not do it any more.
 pub(super) async fn owned(
-    copy: &Session,
+    copy: &PostgresSession,
     make: &BTreeMap<String, String>,
     left_out: &[LeftOut],
 ) -> Answer<()> {
@@ -104,7 +104,7 @@ fn split_quoted(names: &str) -> Option<(&str, &str)> {
 
 /// Tries each extension in the session's database, an empty copy. One whose own script raises an exception is left out;
 /// any other failure is told by the restore.
-pub(super) async fn refused(copy: &Session, make: &BTreeMap<String, String>) -> Answer<Vec<LeftOut>> {
+pub(super) async fn refused(copy: &PostgresSession, make: &BTreeMap<String, String>) -> Answer<Vec<LeftOut>> {
     let mut left_out = Vec::new();
     for (name, schemas) in make.iter().filter_map(|(key, schemas)| Some((key.strip_prefix(KEY)?, schemas))) {
         let create =

@@ -4,14 +4,14 @@ use super::{
     Postgres,
     confined::{CATALOG, Confined, READER, Reader},
     principals,
-    session::{Instance, Login, Purpose, Row, Session},
+    session::{Instance, Login, PostgresRow, PostgresSession, Purpose},
     sql,
 };
 use crate::{
     Answer, DatabaseCode,
     acts::{Reach, Shows},
     lockout::sessions::{DatabaseSession, SessionClass, named},
-    shared::foreign::{self, Advisory, Around, Key, NAMES, ROWS, Table},
+    shared::foreign::{self, Advisory, AdvisoryLockKey, Around, NAMES, ROWS, ToolTable},
 };
 use async_trait::async_trait;
 use lockkeeper_core::observe::ForeignLocks;
@@ -68,10 +68,10 @@ impl Shows for Postgres {
 
     async fn blockers(
         &self,
-        found: &super::Found,
+        found: &super::ConnectedServers,
         login: &str,
     ) -> Answer<Vec<crate::acts::lock_wait::Blocker>> {
-        let rows = found.primary.session.rows(super::strangers::BLOCKERS, &[&login]).await?;
+        let rows = found.primary.session.rows(super::unknown_clients::BLOCKERS, &[&login]).await?;
         Ok(rows
             .into_iter()
             .filter_map(|row| Vec::from_iter(row.into_iter().flatten()).try_into().ok())
@@ -93,7 +93,7 @@ impl Shows for Postgres {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         target.run(WAIT).await?;
         let writers = principals::writers(&target).await?;
-        let judge = self.judge(&found.login, &writers, None);
+        let classifier = self.session_classifier(&found.login, &writers, None);
         let (mut tables, mut unread) = (Vec::new(), Vec::new());
         let mut oids = BTreeMap::new();
         for row in target.rows(&TABLES.replace("{reader}", READER), &[&NAMES.join(",")]).await? {
@@ -104,7 +104,7 @@ impl Shows for Postgres {
             };
             let columns = columns.lines().map(str::to_owned).collect();
             let mut table =
-                Table { schema, name, columns, made: made.unwrap_or_default(), ..Table::default() };
+                ToolTable { schema, name, columns, made: made.unwrap_or_default(), ..ToolTable::default() };
             if foreign::reads_rows(&table.name) {
                 match rows(&target, Reader::of_table(&role, &has_access), &table).await {
                     Ok(rows) => table.rows = rows,
@@ -131,8 +131,8 @@ impl Shows for Postgres {
         }
         let advisory = target.rows(ADVISORY, &[]).await?;
         let (mut sessions, mut ours, mut hidden) = (BTreeMap::new(), BTreeSet::new(), 0_u32);
-        for seen in named(&target, &self.spec.name, &judge).await? {
-            let standing = judge.standing(&seen);
+        for seen in named(&target, &self.spec.name, &classifier).await? {
+            let standing = classifier.standing(&seen);
             if standing == SessionClass::Ours {
                 ours.insert(seen.pid);
                 continue;
@@ -140,14 +140,14 @@ impl Shows for Postgres {
             // The server does not tell the kind of a session that this login may not look at.
             hidden += u32::from(seen.kind.is_empty());
             let alters = alters.contains(&seen.pid);
-            sessions.insert(seen.pid.clone(), session(seen, standing == SessionClass::Stranger, alters));
+            sessions.insert(seen.pid.clone(), session(seen, standing == SessionClass::UnknownClient, alters));
         }
         let advisory = held(advisory, &sessions, &ours)?;
         let around = Around {
             database: self.spec.name.clone(),
             sessions: sessions.into_values().collect(),
             blind: (hidden > 0).then(|| {
-                format!("{} may not inspect {hidden} of them; grant it pg_read_all_stats", judge.admin)
+                format!("{} may not inspect {hidden} of them; grant it pg_read_all_stats", classifier.admin)
             }),
             advisory: Some(advisory),
             sql_sessions: true,
@@ -160,12 +160,12 @@ fn shape() -> crate::Refusal {
     DatabaseCode::QueryShape.refuse("the catalog has an unexpected format")
 }
 
-fn texts<const N: usize>(row: Row) -> Answer<[Option<String>; N]> {
+fn texts<const N: usize>(row: PostgresRow) -> Answer<[Option<String>; N]> {
     row.try_into().map_err(|_| shape())
 }
 
-fn session(seen: DatabaseSession, writes: bool, alters: bool) -> foreign::Session {
-    foreign::Session {
+fn session(seen: DatabaseSession, writes: bool, alters: bool) -> foreign::ForeignSession {
+    foreign::ForeignSession {
         id: seen.pid,
         address: seen.address,
         port: seen.port,
@@ -178,7 +178,11 @@ fn session(seen: DatabaseSession, writes: bool, alters: bool) -> foreign::Sessio
 }
 
 /// As JSON, so that columns of any type can be read.
-async fn rows(target: &Session, reader: Reader<'_>, table: &Table) -> Answer<Vec<foreign::Row>> {
+async fn rows(
+    target: &PostgresSession,
+    reader: Reader<'_>,
+    table: &ToolTable,
+) -> Answer<Vec<foreign::NamedRow>> {
     let from = format!("{}.{}", sql::name(&table.schema), sql::name(&table.name));
     let query = format!(
         "select coalesce(jsonb_agg(line), '[]') as lines from (select to_jsonb(t) as line from {from} t limit {ROWS}) first"
@@ -192,11 +196,11 @@ async fn rows(target: &Session, reader: Reader<'_>, table: &Table) -> Answer<Vec
 
 /// Holders of advisory locks, with how many wait for each.
 fn held(
-    rows: Vec<Row>,
-    sessions: &BTreeMap<String, foreign::Session>,
+    rows: Vec<PostgresRow>,
+    sessions: &BTreeMap<String, foreign::ForeignSession>,
     ours: &BTreeSet<String>,
 ) -> Answer<Vec<Advisory>> {
-    let (mut held, mut waiting) = (Vec::new(), BTreeMap::<Key, usize>::new());
+    let (mut held, mut waiting) = (Vec::new(), BTreeMap::<AdvisoryLockKey, usize>::new());
     for row in rows {
         let [Some(class), Some(object), Some(sub), Some(pid), Some(granted)] = texts::<5>(row)? else {
             return Err(shape());
@@ -207,14 +211,14 @@ fn held(
         let (class, object): (u32, u32) =
             (class.parse().map_err(|_| shape())?, object.parse().map_err(|_| shape())?);
         let key = match sub.as_str() {
-            "2" => Key::Two(class.cast_signed(), object.cast_signed()),
-            _ => Key::One(((u64::from(class) << 32) | u64::from(object)).cast_signed()),
+            "2" => AdvisoryLockKey::Two(class.cast_signed(), object.cast_signed()),
+            _ => AdvisoryLockKey::One(((u64::from(class) << 32) | u64::from(object)).cast_signed()),
         };
         if granted != "true" {
             *waiting.entry(key).or_default() += 1;
             continue;
         }
-        let bare = || foreign::Session { id: pid.clone(), ..foreign::Session::default() };
+        let bare = || foreign::ForeignSession { id: pid.clone(), ..foreign::ForeignSession::default() };
         let session = (!pid.is_empty()).then(|| sessions.get(&pid).cloned().unwrap_or_else(bare));
         held.push(Advisory { key, session, waiting: 0 });
     }

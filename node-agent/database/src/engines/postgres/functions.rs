@@ -2,12 +2,12 @@
 //! tables and functions by its search path, and a restore has none; so each of these functions gets it for as long as that takes.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     catalog::{USER_SCHEMA, own},
     load::EXAMINED,
     restore::properties,
-    session::Session,
-    settings::Settings,
+    session::PostgresSession,
+    settings::LoginSettings,
     wrappers,
 };
 use crate::{Answer, DatabaseCode, acts::Admits};
@@ -36,8 +36,8 @@ impl Postgres {
     /// What the session's database is made with, and what a dump leaves out, for a copy that is restored.
     pub(super) async fn noted(
         &self,
-        found: &Found,
-        target: &Session,
+        found: &ConnectedServers,
+        target: &PostgresSession,
     ) -> Answer<(BTreeMap<String, String>, Vec<String>)> {
         let (mut make, statements) = properties(target).await?;
         wrappers::no_privileged_calls(target).await?;
@@ -53,12 +53,12 @@ impl Postgres {
     }
 
     /// Where the application looks for names; none where that is not clear, which `check` says on its own.
-    pub(super) async fn applications_path(&self, found: &Found) -> Answer<Option<String>> {
+    pub(super) async fn applications_path(&self, found: &ConnectedServers) -> Answer<Option<String>> {
         let (session, usual) = (&found.primary.session, self.usual_path(found).await?);
         let settings = async {
             let owner = self.owner(session).await?;
             let (admin, off) = (&found.login.user, BTreeSet::new());
-            let settings = Settings::of_application(session, &self.spec, admin, &owner, &usual, &off);
+            let settings = LoginSettings::of_application(session, &self.spec, admin, &owner, &usual, &off);
             Answer::Ok(settings.await?.path(&usual, &owner))
         };
         match settings.await {
@@ -80,7 +80,11 @@ pub(super) fn are_noted(make: &BTreeMap<String, String>) -> bool {
 
 /// Gives the functions of the session's database the search path, or takes it again. One that is not there, or is somebody else's,
 /// is left alone: what it does is told by the restore.
-pub(super) async fn give_path(copy: &Session, make: &BTreeMap<String, String>, give: bool) -> Answer<()> {
+pub(super) async fn give_path(
+    copy: &PostgresSession,
+    make: &BTreeMap<String, String>,
+    give: bool,
+) -> Answer<()> {
     copy.without_event_triggers().await?;
     let path = make.get(PATH).map(String::as_str).unwrap_or_default();
     let act = if give { format!("set search_path to {path}") } else { "reset search_path".to_owned() };
@@ -103,7 +107,7 @@ where k.contype = 'c' and k.coninhcount = 0 and k.convalidated and pg_has_role(c
               and d.objid = k.oid and d.refclassid = 'pg_proc'::regclass and p.probin is null)";
 
 /// A check's function may read a table whose rows come later. Drops such checks, and answers what makes them again.
-pub(super) async fn defer_checks(copy: &Session) -> Answer<Vec<String>> {
+pub(super) async fn defer_checks(copy: &PostgresSession) -> Answer<Vec<String>> {
     let (drops, adds): (Vec<_>, Vec<_>) =
         copy.texts(CHECKS).await?.into_iter().map(|[drop, add]| (drop, add)).unzip();
     copy.run_many(&drops).await.map(|()| adds)

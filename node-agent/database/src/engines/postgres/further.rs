@@ -3,7 +3,7 @@
 use super::{
     catalog::{USER_SCHEMA, acl, own},
     marked::{printed, state},
-    session::Session,
+    session::PostgresSession,
     sql,
 };
 use crate::Answer;
@@ -20,7 +20,7 @@ const UNUSED: &str = "
 const AT_ONCE: usize = 200;
 
 /// Where each sequence that was never asked would begin.
-pub async fn unused_sequences(session: &Session) -> Answer<Vec<String>> {
+pub async fn unused_sequences(session: &PostgresSession) -> Answer<Vec<String>> {
     let names = session.rows(UNUSED, &[]).await?;
     let mut lines = Vec::new();
     for some in names.chunks(AT_ONCE) {

@@ -1,6 +1,6 @@
 //! Invalid indexes, which a dump leaves out and a migration may still run into.
 
-use super::session::Session;
+use super::session::PostgresSession;
 use crate::{Answer, DatabaseCode};
 
 /// That of a partitioned table is dumped, also while it is invalid.
@@ -11,11 +11,11 @@ from pg_index i join pg_class c on c.oid = i.indexrelid join pg_class t on t.oid
 where not i.indisvalid and c.relkind = 'i' and t.relkind in ('r', 'm') and t.relpersistence <> 't' order by 1";
 
 /// Each one's name, and the statement that takes its name in a copy by an empty index.
-pub(super) async fn indexes(live: &Session) -> Answer<Vec<[String; 2]>> {
+pub(super) async fn indexes(live: &PostgresSession) -> Answer<Vec<[String; 2]>> {
     live.texts(INVALID).await
 }
 
-pub(super) async fn none(live: &Session) -> Answer<()> {
+pub(super) async fn none(live: &PostgresSession) -> Answer<()> {
     let names: Vec<String> = indexes(live).await?.into_iter().map(|[name, _]| name).collect();
     if names.is_empty() {
         return Ok(());
@@ -23,7 +23,7 @@ pub(super) async fn none(live: &Session) -> Answer<()> {
     Err(DatabaseCode::InvalidIndex.refuse(format!("rebuild or drop {}", names.join(", "))))
 }
 
-impl Session {
+impl PostgresSession {
     /// The rows of a query with `N` columns and no NULL.
     pub(super) async fn texts<const N: usize>(&self, query: &str) -> Answer<Vec<[String; N]>> {
         let rows = self

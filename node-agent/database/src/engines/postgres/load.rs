@@ -6,7 +6,7 @@ use super::{
     functions,
     order::{self, Order},
     restore::Source,
-    session::{Login, Session},
+    session::{Login, PostgresSession},
     structure::unkept,
     wrappers::{self, Wrappers},
 };
@@ -29,7 +29,7 @@ impl Postgres {
         &self,
         login: &Login,
         source: Source<'_>,
-        copy: &Session,
+        copy: &PostgresSession,
         left_out: &[LeftOut],
     ) -> Answer<()> {
         let workspace = Workspace::below(&self.means.data)?;
@@ -99,7 +99,7 @@ impl Postgres {
 
 /// Makes the code that the copy has by now safe to run.
 async fn secure(
-    copy: &Session,
+    copy: &PostgresSession,
     wrappers: Option<&mut Wrappers<'_>>,
     order: &Order,
     is_examined: bool,

@@ -2,7 +2,7 @@
 //! check, so Lockkeeper's own sessions switch event triggers off where the login may.
 
 use super::{
-    session::{Login, Session},
+    session::{Login, PostgresSession},
     sql,
 };
 use crate::{Answer, DatabaseCode, Refusal};
@@ -11,7 +11,7 @@ use crate::{Answer, DatabaseCode, Refusal};
 pub(super) const SINCE: u32 = 17;
 
 /// The login for the application's database and its copies; `server` is its session in another database.
-pub(super) async fn avoided_by(login: Login, server: &Session) -> Answer<Login> {
+pub(super) async fn avoided_by(login: Login, server: &PostgresSession) -> Answer<Login> {
     let may = "select has_parameter_privilege('event_triggers', 'set')::text";
     let without_event_triggers = server.version >= SINCE && server.value(may, &[]).await? == "true";
     Ok(Login { without_event_triggers, ..login })

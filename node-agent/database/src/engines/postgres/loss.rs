@@ -5,10 +5,10 @@
 //! it is dropped, and TRUNCATE counts no row but gives the table another file: unless every table is there with the file it had, it
 //! is not known how much was written. Where the counters may miss a write, as before version 15, the rows themselves are compared.
 
-use super::{Found, Postgres, row_versions, session::Purpose, writes::with_epoch};
+use super::{ConnectedServers, Postgres, row_versions, session::Purpose, writes::with_epoch};
 use crate::{
     Answer, DatabaseCode,
-    acts::{Change, SCAN_LIMIT, SCAN_MAX, Writes},
+    acts::{RowChange, SCAN_LIMIT, SCAN_MAX, Writes},
 };
 
 /// The newest table's number, or `$1`; the tables up to it with their files; rows written in them, and in newer tables; and which
@@ -45,7 +45,12 @@ pub(super) struct WriteCounters {
 
 impl WriteCounters {
     /// Reads them as they are now; `newest` as in an earlier reading, or empty.
-    pub async fn read(adapter: &Postgres, found: &Found, newest: &str, exempt: &[String]) -> Answer<Self> {
+    pub async fn read(
+        adapter: &Postgres,
+        found: &ConnectedServers,
+        newest: &str,
+        exempt: &[String],
+    ) -> Answer<Self> {
         let target = adapter.inspector(found).await?;
         let row = target.rows(&with_epoch(ROWS, found), &[&newest, &exempt]).await?.into_iter().next();
         let columns = row.and_then(|row| <[Option<String>; 5]>::try_from(row).ok());
@@ -85,23 +90,23 @@ impl WriteCounters {
     }
 
     /// What was written since.
-    pub fn written(&self, now: &Self) -> Change {
+    pub fn written(&self, now: &Self) -> RowChange {
         if !self.versions.is_empty() && !now.versions.is_empty() {
-            return if self.versions == now.versions { Change::Rows(0) } else { Change::Uncounted };
+            return if self.versions == now.versions { RowChange::Rows(0) } else { RowChange::Uncounted };
         }
         let counted = now.rows.checked_sub(self.rows).and_then(|rows| rows.checked_add(now.newer));
         match counted.filter(|_| self.epoch == now.epoch) {
-            _ if self.tables != now.tables => Change::Uncounted,
-            Some(rows) if !self.epoch.is_empty() => Change::Rows(rows),
-            Some(1..) => Change::Uncounted,
-            Some(0) | None => Change::Unknown,
+            _ if self.tables != now.tables => RowChange::Uncounted,
+            Some(rows) if !self.epoch.is_empty() => RowChange::Rows(rows),
+            Some(1..) => RowChange::Uncounted,
+            Some(0) | None => RowChange::Unknown,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Change::*, WriteCounters};
+    use super::{RowChange::*, WriteCounters};
 
     #[test]
     fn counters_are_compared_only_when_they_are_the_same_ones() {

@@ -3,15 +3,15 @@
 //! The migration comes later in the log, so such a server has nothing of it either, and its database can be copied again.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::{TIMELINE, outline_like},
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
     timescale,
 };
 use crate::{
     Answer, DatabaseCode,
     acts::Reached,
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     shared::blocking,
 };
 
@@ -23,7 +23,7 @@ pub(super) const RETAKEN: &str =
 const ADMITTED: &str = "select count(*)::text from ledger_1.audit where grp = $1 and rollout::text = $2 and database = $3 and act = 'admit-holder'";
 
 /// Whether `copy` has to be taken again. Refuses if it is missing and the database may have been migrated.
-pub(super) async fn is_lost(found: &Found, set: &BackupSet, copy: &str) -> Answer<bool> {
+pub(super) async fn is_lost(found: &ConnectedServers, set: &BackupSet, copy: &str) -> Answer<bool> {
     let (session, manifest) = (&found.primary.session, &set.manifest);
     if session.value("select count(*)::text from pg_database where datname = $1", &[&copy]).await? != "0" {
         return Ok(false);
@@ -44,12 +44,12 @@ impl Postgres {
     /// Takes the copy again if it is lost. Returns the proof that holds for it.
     pub(super) async fn retake_if_lost(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         set: &BackupSet,
         copy: &str,
-        mut proof: Proof,
-    ) -> Answer<Proof> {
+        mut proof: BackupVerification,
+    ) -> Answer<BackupVerification> {
         // An earlier attempt may have died while it took it again.
         let unfinished = "select count(*)::text from pg_database where datname = $1 and shobj_description(oid, 'pg_database') is null
                           and datconnlimit = 0";

@@ -1,10 +1,10 @@
 //! A provider's PostgreSQL server: no customer is superuser there, and some things are not to be had.
 
 use super::{
-    Found, Postgres,
-    ledger::Server,
+    ConnectedServers, Postgres,
+    fencing_table::ServerSession,
     marked::Catalog,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
 };
 use crate::{
     Answer, DatabaseCode,
@@ -26,7 +26,7 @@ pub(super) fn is_providers(role: &str) -> String {
 }
 
 /// Who runs the session's server, if a provider does.
-pub(super) async fn provider(session: &Session) -> Answer<Option<Provider>> {
+pub(super) async fn provider(session: &PostgresSession) -> Answer<Option<Provider>> {
     let superusers = format!("select r.rolname::text from pg_roles r where {}", is_providers("r.oid"));
     let mut names = session.column(&superusers, &[]).await?;
     if names.is_empty() {
@@ -41,7 +41,7 @@ pub(super) async fn provider(session: &Session) -> Answer<Option<Provider>> {
 /// Takes the provider's privileges on `pg_catalog`, which no restore sets, out of the comparison of the `live` database with its copy.
 /// Says so if they differ.
 pub(super) async fn overlook_grants(
-    live: &Session,
+    live: &PostgresSession,
     there: &mut Catalog,
     copy: &Catalog,
 ) -> Answer<Option<String>> {
@@ -53,7 +53,7 @@ impl Postgres {
     /// What `check` tries only there, and the guarantees that are weaker than elsewhere.
     pub(super) async fn try_managed(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         restores: bool,
     ) -> Vec<(&'static str, Answer<String>)> {
         let (session, mut acts) = (&found.primary.session, Vec::new());
@@ -81,8 +81,9 @@ impl Postgres {
                 if restores {
                     let upgraded = async {
                         let server =
-                            Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?;
-                        server.into_ledger(&found.login).await?;
+                            ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore)
+                                .await?;
+                        server.into_fencing_table(&found.login).await?;
                         scratch_upgrade(provider, self).await
                     };
                     acts.push((SCRATCH_UPGRADE, upgraded.await));

@@ -334,17 +334,17 @@ mod tests {
 
     #[test]
     fn an_option_is_bookkeeping_content_or_unclassified_by_its_name() {
-        use lockkeeper_core::inventory::Verdict;
+        use lockkeeper_core::inventory::InventoryVerdict;
         let line = |options: &str| {
             format!("t\u{5} with \u{10}\u{e}option\u{f}{options}\u{11}\u{6}\u{e}public.t\u{f}")
         };
         let verdict = |options| {
             catalog(&[&line("pg_attver=1")]).facts().compare(&catalog(&[&line(options)]).facts(), &[])
         };
-        assert_eq!(verdict("pg_attver=2,pg_next=3"), Verdict::Same(Vec::new()));
-        assert_eq!(verdict(""), Verdict::Same(Vec::new()));
-        assert!(matches!(verdict("security_barrier=true"), Verdict::Differs(_)));
-        let Verdict::Unclassified(found) = verdict("list=a,b,pg_attver=2") else { panic!() };
+        assert_eq!(verdict("pg_attver=2,pg_next=3"), InventoryVerdict::Same(Vec::new()));
+        assert_eq!(verdict(""), InventoryVerdict::Same(Vec::new()));
+        assert!(matches!(verdict("security_barrier=true"), InventoryVerdict::Differs(_)));
+        let InventoryVerdict::Unclassified(found) = verdict("list=a,b,pg_attver=2") else { panic!() };
         let found: Vec<_> =
             found.iter().map(|difference| (difference.entry(), difference.restored.as_deref())).collect();
         assert_eq!(found, [("section public.t: option list".to_owned(), Some("a,b"))]);

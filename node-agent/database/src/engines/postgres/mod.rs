@@ -26,12 +26,13 @@ mod dump;
 mod equal;
 mod errors;
 mod extensions;
+mod fencing_table;
 mod foreign;
 mod functions;
 mod further;
 mod invalid;
-mod ledger;
 mod load;
+mod lock_out;
 mod login_triggers;
 mod loss;
 mod lost_copy;
@@ -58,12 +59,10 @@ mod sequences;
 mod session;
 mod settings;
 mod shared;
-mod shut;
 mod slots;
 pub(crate) mod sql;
 mod standby_sessions;
 mod standbys;
-mod strangers;
 mod structure;
 mod swap;
 mod taken;
@@ -74,6 +73,7 @@ mod trial_server;
 #[cfg(unix)]
 mod trial_standby;
 mod unfit;
+mod unknown_clients;
 mod watch;
 mod wrappers;
 mod writes;
@@ -84,13 +84,13 @@ pub use relay::ssl_mode;
 use crate::{
     Answer, DatabaseCode, Refusal,
     acts::{Dialect, LoginAdapter, Reach, Reached, Repair},
-    lockout::{ledger::LedgerRows, mint::Verifier, principals::Sorted, scram},
+    lockout::{fencing_table::FencingRows, grant_secrets::Verifier, principals::Sorted, scram},
 };
 use async_trait::async_trait;
-use ledger::{Act, Place, Server};
+use fencing_table::{DatabaseLocation, FencedTransaction, ServerSession};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::observe::Replication;
-use session::{Instance, Login, Purpose, Session};
+use session::{Instance, Login, PostgresSession, Purpose};
 use std::{collections::BTreeSet, time::Duration};
 
 /// PostgreSQL, for what is shared with other engines.
@@ -111,22 +111,22 @@ impl Default for Pg {
 pub type Postgres = LoginAdapter<Pg>;
 
 /// The servers of a database as they were found, with one session on each.
-pub struct Found {
+pub struct ConnectedServers {
     /// The one that takes writes.
-    primary: Server,
+    primary: ServerSession,
     /// Those that replay it.
-    standbys: Vec<Server>,
+    standbys: Vec<ServerSession>,
     /// Listed instances that did not answer.
     silent: Vec<String>,
     /// Which database it is.
-    place: Place,
+    place: DatabaseLocation,
     /// Who logged in.
     login: Login,
     /// Where a trial makes its copy instead of the primary, and who logs in there.
     trial_server: Option<(Instance, Login)>,
 }
 
-impl Found {
+impl ConnectedServers {
     /// Where copies of the database are restored, and by whom.
     fn copies(&self) -> (&Instance, &Login) {
         let primary = (&self.primary.instance, &self.login);
@@ -154,10 +154,10 @@ impl Dialect for Pg {
 }
 
 #[async_trait]
-impl Reached for Found {
-    type Session = Session;
+impl Reached for ConnectedServers {
+    type Session = PostgresSession;
 
-    fn session(&self) -> &Session {
+    fn session(&self) -> &PostgresSession {
         &self.primary.session
     }
 
@@ -187,8 +187,8 @@ impl Reached for Found {
         self.place.has_positions()
     }
 
-    async fn ledger(&self) -> Answer<LedgerRows> {
-        ledger::look(&self.primary, &self.place).await
+    async fn fencing_rows(&self) -> Answer<FencingRows> {
+        fencing_table::look(&self.primary, &self.place).await
     }
 
     /// By the database's name, because a restore gives it another oid.
@@ -196,8 +196,8 @@ impl Reached for Found {
         let newest = "select detail from ledger_1.audit join ledger_1.target using (system, database)
             where system = $1 and name = (select name from ledger_1.target where system = $1 and database = $2)
               and grp = $3 and rollout::text = $4 and act = $5 order by id desc limit 1";
-        let (session, Place { system, database, .. }) = (self.session(), &self.place);
-        if session.value(ledger::MADE, &[]).await? != "true" {
+        let (session, DatabaseLocation { system, database, .. }) = (self.session(), &self.place);
+        if session.value(fencing_table::MADE, &[]).await? != "true" {
             return Ok(None);
         }
         Ok(session
@@ -213,48 +213,48 @@ impl Reached for Found {
 
 #[async_trait]
 impl Reach for Postgres {
-    type Found = Found;
-    type Act<'f> = Act<'f>;
+    type Found = ConnectedServers;
+    type Act<'f> = FencedTransaction<'f>;
 
     /// With a history, only the primary that the log knows will do, and it is the log that waits for silent instances.
-    async fn find_answering(&self, purpose: Purpose) -> Answer<(Found, Vec<Refusal>)> {
+    async fn find_answering(&self, purpose: Purpose) -> Answer<(ConnectedServers, Vec<Refusal>)> {
         let (found, silent) = self.discover(purpose).await?;
         let Some(history) = &self.history else { return Ok((found, silent)) };
         discover::on_timeline(&found, history.timeline())?;
         Ok((found, Vec::new()))
     }
 
-    async fn find_current(&self) -> Answer<Found> {
+    async fn find_current(&self) -> Answer<ConnectedServers> {
         Ok(self.discover(Purpose::Inspect).await?.0)
     }
 
-    async fn replication(&self, found: &Found) -> Answer<Option<Replication>> {
+    async fn replication(&self, found: &ConnectedServers) -> Answer<Option<Replication>> {
         standbys::observe(found).await.map(Some)
     }
 
-    async fn find_to_start(&self) -> Answer<Found> {
+    async fn find_to_start(&self) -> Answer<ConnectedServers> {
         self.find_current().await
     }
 
-    async fn with_ledger(found: Found) -> Answer<Found> {
-        Ok(Found { primary: found.primary.into_ledger(&found.login).await?, ..found })
+    async fn with_fencing_table(found: ConnectedServers) -> Answer<ConnectedServers> {
+        Ok(ConnectedServers { primary: found.primary.into_fencing_table(&found.login).await?, ..found })
     }
 
-    async fn begin<'f>(&self, found: &'f Found) -> Answer<Act<'f>> {
-        Act::begin(&found.primary, &found.place, &self.spec.name).await
+    async fn begin<'f>(&self, found: &'f ConnectedServers) -> Answer<FencedTransaction<'f>> {
+        FencedTransaction::begin(&found.primary, &found.place, &self.spec.name).await
     }
 
-    async fn writers(&self, found: &Found) -> Answer<BTreeSet<String>> {
+    async fn writers(&self, found: &ConnectedServers) -> Answer<BTreeSet<String>> {
         let target = self.inspector(found).await?;
         principals::writers(&target).await
     }
 
-    async fn sorted(&self, found: &Found, holder: Option<&str>) -> Answer<Sorted> {
+    async fn sorted(&self, found: &ConnectedServers, migration_login: Option<&str>) -> Answer<Sorted> {
         let writers = self.writers(found).await?;
-        self.sorted_by(&found.primary.session, &found.login, &writers, holder).await
+        self.sorted_by(&found.primary.session, &found.login, &writers, migration_login).await
     }
 
-    async fn value(&self, found: &Found, sql: &str) -> Answer<String> {
+    async fn value(&self, found: &ConnectedServers, sql: &str) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Value).await?;
         confined::operators_value(target, &self.spec, None, sql).await
     }
@@ -267,16 +267,18 @@ impl Postgres {
     }
 
     fn instances(&self) -> Answer<Vec<Instance>> {
-        if self.spec.name == ledger::LEDGER {
-            return Err(DatabaseCode::Unsupported
-                .refuse(format!("the database name {} is reserved for the fencing table", ledger::LEDGER)));
+        if self.spec.name == fencing_table::FENCING_DATABASE {
+            return Err(DatabaseCode::Unsupported.refuse(format!(
+                "the database name {} is reserved for the fencing table",
+                fencing_table::FENCING_DATABASE
+            )));
         }
         let instance = |text: &String| Ok(Instance { tls: self.spec.tls.clone(), ..Instance::parse(text)? });
         self.spec.instances.iter().map(instance).collect()
     }
 
     /// A session that reads the primary's catalog of the target, for whoever changes no setting and begins no transaction.
-    async fn inspector(&self, found: &Found) -> Answer<Session> {
+    async fn inspector(&self, found: &ConnectedServers) -> Answer<PostgresSession> {
         let (instance, login) = (&found.primary.instance, &found.login);
         // Boxed, or every step's future would hold a whole login.
         let open = Box::pin(self.target(instance, login, Purpose::Inspect));
@@ -287,8 +289,8 @@ impl Postgres {
     }
 
     /// A session in the target.
-    async fn target(&self, instance: &Instance, login: &Login, purpose: Purpose) -> Answer<Session> {
-        Session::open(instance, &self.spec.name, login, purpose).await?.ok_or_else(|| {
+    async fn target(&self, instance: &Instance, login: &Login, purpose: Purpose) -> Answer<PostgresSession> {
+        PostgresSession::open(instance, &self.spec.name, login, purpose).await?.ok_or_else(|| {
             DatabaseCode::Statement.refuse(format!("{instance} has no database {}", self.spec.name))
         })
     }

@@ -1,16 +1,16 @@
 //! Giving back the privilege to connect.
 
 use super::{
-    Found, Postgres, connect,
-    ledger::Act,
-    session::Session,
+    ConnectedServers, Postgres, connect,
+    fencing_table::FencedTransaction,
+    session::PostgresSession,
     shared, sql,
     taken::{Taken, wanted},
 };
 use crate::{
     Answer,
-    acts::{Opens, Owed},
-    lockout::{captured::is_shut, ledger::LedgerRows},
+    acts::{Opens, RevokedAccess},
+    lockout::{captured::is_locked_out, fencing_table::FencingRows},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -21,12 +21,17 @@ const CAN_LOG_IN: &str = "select rolname::text from pg_roles where rolcanlogin o
 
 #[async_trait]
 impl Opens for Postgres {
-    async fn owed(&self, work: &Work, found: &Found, rows: &LedgerRows) -> Answer<Owed> {
+    async fn revoked_access(
+        &self,
+        work: &Work,
+        found: &ConnectedServers,
+        rows: &FencingRows,
+    ) -> Answer<RevokedAccess> {
         let (session, name, wanted) = (&found.primary.session, &self.spec.name, wanted(work, rows)?);
         let mut missing = connect::missing(session, name, &wanted).await?;
         missing.extend(switched_off(session, &wanted).await?);
         let told = wanted.told();
-        Ok(Owed {
+        Ok(RevokedAccess {
             open: format!("{told} restored"),
             kept_out: format!("{missing:?} locked out"),
             still: format!("access to {name} is not restored for {missing:?}"),
@@ -35,9 +40,14 @@ impl Opens for Postgres {
         })
     }
 
-    async fn give_back(&self, work: &Work, act: &Act<'_>, missing: Vec<String>) -> Answer<(String, String)> {
+    async fn give_back(
+        &self,
+        work: &Work,
+        act: &FencedTransaction<'_>,
+        missing: Vec<String>,
+    ) -> Answer<(String, String)> {
         let (session, wanted) = (act.session(), wanted(work, &act.rows)?);
-        if is_shut(work, &act.rows) {
+        if is_locked_out(work, &act.rows) {
             let off = switched_off(session, &wanted).await?;
             if !off.is_empty() {
                 shared::lock(session).await?;
@@ -51,7 +61,7 @@ impl Opens for Postgres {
         Ok((Taken { lent: BTreeSet::new(), ..wanted }.to_text()?, detail))
     }
 
-    async fn start_jobs(&self, found: &Found) -> Answer<()> {
+    async fn start_jobs(&self, found: &ConnectedServers) -> Answer<()> {
         // Users are let in whatever becomes of this.
         if let Err(refusal) =
             async { super::timescale::start_jobs(&self.inspector(found).await?).await }.await
@@ -61,11 +71,11 @@ impl Opens for Postgres {
         Ok(())
     }
 
-    async fn refused_since(&self, found: &Found, position: &str) -> Option<String> {
+    async fn refused_since(&self, found: &ConnectedServers, position: &str) -> Option<String> {
         super::refused::since(&found.primary.session, position, &self.spec.name).await
     }
 
-    fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String> {
+    fn read_back(work: &Work, rows: &FencingRows) -> Answer<String> {
         match &work.captured {
             Some(text) => Taken::parse(text)?.to_log(),
             None => wanted(work, rows)?.to_log(),
@@ -74,7 +84,7 @@ impl Opens for Postgres {
 }
 
 /// Logins that were switched off and that still are.
-async fn switched_off(session: &Session, wanted: &Taken) -> Answer<BTreeSet<String>> {
+async fn switched_off(session: &PostgresSession, wanted: &Taken) -> Answer<BTreeSet<String>> {
     let Some(logins) = &wanted.logins else { return Ok(BTreeSet::new()) };
     let enabled: BTreeSet<String> = session.column(CAN_LOG_IN, &[]).await?.into_iter().collect();
     Ok(logins.difference(&enabled).cloned().collect())

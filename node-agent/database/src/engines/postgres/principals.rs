@@ -2,7 +2,7 @@
 
 use super::{
     managed::is_providers,
-    session::{Row, Session},
+    session::{PostgresRow, PostgresSession},
 };
 use crate::{Answer, DatabaseCode, lockout::principals::Connector, shared::managed::PROVIDERS_ACCOUNT};
 use std::collections::BTreeSet;
@@ -55,7 +55,10 @@ const INHERITING: &str = "
 
 /// Who of `stay` can keep the privilege to connect: it reaches every member of a role, so a role stays only if its members
 /// do.
-pub async fn without_followers(session: &Session, stay: BTreeSet<String>) -> Answer<BTreeSet<String>> {
+pub async fn without_followers(
+    session: &PostgresSession,
+    stay: BTreeSet<String>,
+) -> Answer<BTreeSet<String>> {
     let roles: Vec<&String> = stay.iter().collect();
     let mut pairs = Vec::new();
     for row in session.rows(INHERITING, &[&roles]).await? {
@@ -77,18 +80,18 @@ fn alone(mut stay: BTreeSet<String>, pairs: &[(String, String)]) -> BTreeSet<Str
 }
 
 /// Roles that may log in and connect to `database`; asked from any database of the server.
-pub async fn connectors(session: &Session, database: &str) -> Answer<Vec<Connector>> {
+pub async fn connectors(session: &PostgresSession, database: &str) -> Answer<Vec<Connector>> {
     let query = CONNECTORS.replace("{is_providers}", &is_providers("r.oid"));
     session.rows(&query, &[&database]).await?.into_iter().map(connector).collect()
 }
 
 /// Roles that can write in the session's database.
-pub async fn writers(target: &Session) -> Answer<BTreeSet<String>> {
+pub async fn writers(target: &PostgresSession) -> Answer<BTreeSet<String>> {
     let read_only = super::watch::read_only(target, None).await?;
     Ok(target.column(WRITERS, &[]).await?.into_iter().filter(|role| !read_only.contains(role)).collect())
 }
 
-fn connector(row: Row) -> Answer<Connector> {
+fn connector(row: PostgresRow) -> Answer<Connector> {
     match <[Option<String>; 3]>::try_from(row) {
         Ok([Some(role), Some(superuser), Some(is_providers)]) => {
             let account = format!("{role}{}", if is_providers == "true" { PROVIDERS_ACCOUNT } else { "" });

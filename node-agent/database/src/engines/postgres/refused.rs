@@ -1,6 +1,6 @@
 //! The clients that the lockout turned away. Only the server's log names them, and only to a login that may read it.
 
-use super::session::Session;
+use super::session::PostgresSession;
 
 /// The logging collector's file, else the one that Debian's `pg_ctlcluster` writes.
 const POSITION: &str = "
@@ -15,12 +15,12 @@ const REFUSALS: &str = r#"
 /// How many of the last refusals are quoted.
 const QUOTED: usize = 5;
 
-pub(super) async fn position(session: &Session) -> Option<String> {
+pub(super) async fn position(session: &PostgresSession) -> Option<String> {
     session.value(POSITION, &[]).await.ok()
 }
 
 /// What `log_line_prefix` says of each: on Debian its time and login.
-pub(super) async fn since(session: &Session, position: &str, database: &str) -> Option<String> {
+pub(super) async fn since(session: &PostgresSession, position: &str, database: &str) -> Option<String> {
     let (offset, file) = position.split_once(' ')?;
     let lines = session.column(REFUSALS, &[&file, &offset, &database]).await.ok()?;
     let last: Vec<&str> = lines

@@ -8,7 +8,7 @@ mod server;
 mod traffic;
 
 pub use server::ssl_mode;
-pub(super) use traffic::Names;
+pub(super) use traffic::RelayNames;
 
 use super::session::{Instance, Login};
 use crate::trial::relay::{BEGIN_WITHIN, DISTRUSTED, Route, Stream, UNENCRYPTED};
@@ -48,7 +48,7 @@ pub(super) struct Relay {
     pub may_borrow: bool,
     /// What the trial's login has in the copy, but for its role.
     pub settings: Vec<[String; 2]>,
-    pub names: Names,
+    pub names: RelayNames,
     /// Whether the application may find TLS at the live server or its pooler.
     pub encrypts: bool,
 }

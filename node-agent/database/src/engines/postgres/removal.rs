@@ -1,8 +1,8 @@
 //! See [`crate::dispatch::removal`]. Only what has both Lockkeeper's name and its comment is dropped.
 
 use super::{
-    ledger::LEDGER,
-    session::{Instance, Login, Purpose, Session},
+    fencing_table::FENCING_DATABASE,
+    session::{Instance, Login, PostgresSession, Purpose},
     sql,
 };
 use crate::{
@@ -13,7 +13,7 @@ use lockkeeper_core::leftovers::ServerTraces;
 use std::collections::BTreeSet;
 
 const KEPT: &str = "select datname::text from pg_database where datname ~ '^lk_(copy|restore)_|_failed_'";
-const HAS_LEDGER: &str =
+const HAS_FENCING_TABLE: &str =
     "select count(*)::text from pg_database where datname::text = $1 and pg_has_role(datdba, 'member')";
 const SCRATCH_DATABASES: &str = "select datname::text from pg_database
     where datname::text ~ $1 and shobj_description(oid, 'pg_database') like '%lockkeeper%'";
@@ -34,7 +34,7 @@ pub(crate) async fn traces(
     ours: &BTreeSet<String>,
     clean: bool,
 ) -> Answer<Option<ServerTraces>> {
-    let open = |database| Session::open(instance, database, login, Purpose::Restore);
+    let open = |database| PostgresSession::open(instance, database, login, Purpose::Restore);
     let server = match open("postgres").await {
         Ok(Some(session)) => Some(session),
         Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal),
@@ -45,19 +45,22 @@ pub(crate) async fn traces(
     if server.is_in_recovery().await? {
         return Ok(None);
     }
-    let mut ledger =
-        if server.value(HAS_LEDGER, &[&LEDGER]).await? == "0" { None } else { open(LEDGER).await? };
-    if let Some(session) = &ledger
+    let mut fencing_table = if server.value(HAS_FENCING_TABLE, &[&FENCING_DATABASE]).await? == "0" {
+        None
+    } else {
+        open(FENCING_DATABASE).await?
+    };
+    if let Some(session) = &fencing_table
         && session.value("select count(to_regclass('ledger_1.audit'))::text", &[]).await? == "0"
     {
-        ledger = None;
+        fencing_table = None;
     }
-    let traces = look(&server, ledger.as_ref(), ours).await?;
+    let traces = look(&server, fencing_table.as_ref(), ours).await?;
     if clean {
         refuse_if_locked(&traces)?;
         // Its session ends here, or the database could not be dropped.
-        if let Some(ledger) = ledger {
-            ledger.run_many(&traces.inside).await?;
+        if let Some(fencing_table) = fencing_table {
+            fencing_table.run_many(&traces.inside).await?;
         }
         for statement in &traces.outside {
             server.run(statement).await?;
@@ -66,15 +69,21 @@ pub(crate) async fn traces(
     Ok(Some(traces))
 }
 
-async fn look(server: &Session, ledger: Option<&Session>, ours: &BTreeSet<String>) -> Answer<ServerTraces> {
+async fn look(
+    server: &PostgresSession,
+    fencing_table: Option<&PostgresSession>,
+    ours: &BTreeSet<String>,
+) -> Answer<ServerTraces> {
     let mut found = ServerTraces::default();
     found.kept.extend(server.column(KEPT, &[]).await?.iter().map(|name| format!("the database {name}")));
-    if let Some(ledger) = ledger {
+    if let Some(fencing_table) = fencing_table {
         let existing = server.column("select datname::text from pg_database", &[]).await?;
         let (own, others): (Vec<_>, Vec<_>) =
-            ledger.column(TARGETS, &[]).await?.into_iter().partition(|name| ours.contains(name));
+            fencing_table.column(TARGETS, &[]).await?.into_iter().partition(|name| ours.contains(name));
         found.shared.extend(others.into_iter().filter(|name| existing.contains(name)));
-        found.locked.extend(ledger.column(LOCKED, &[]).await?.into_iter().filter(|name| ours.contains(name)));
+        found
+            .locked
+            .extend(fencing_table.column(LOCKED, &[]).await?.into_iter().filter(|name| ours.contains(name)));
         if !found.shared.is_empty() {
             let names = Vec::from_iter(own.iter().map(|name| sql::literal(name))).join(", ");
             let rows = format!(
@@ -94,11 +103,11 @@ async fn look(server: &Session, ledger: Option<&Session>, ours: &BTreeSet<String
     found
         .kept
         .extend(needed.iter().map(|name| format!("the role {name}, which owns objects or holds privileges")));
-    match ledger {
-        Some(ledger) if ledger.value(HAS_MORE, &[]).await? == "true" => {
+    match fencing_table {
+        Some(fencing_table) if fencing_table.value(HAS_MORE, &[]).await? == "true" => {
             found.inside.push("drop schema ledger_1 cascade;".to_owned());
         }
-        Some(_) => found.outside.push(drop("database", LEDGER)),
+        Some(_) => found.outside.push(drop("database", FENCING_DATABASE)),
         None => {}
     }
     Ok(found)

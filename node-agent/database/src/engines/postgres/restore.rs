@@ -3,9 +3,9 @@
 use super::{
     Postgres,
     extensions::{self, LeftOut},
-    ledger::Server,
+    fencing_table::ServerSession,
     managed,
-    session::{Instance, Login, Purpose, Session},
+    session::{Instance, Login, PostgresSession, Purpose},
     settings::written,
     sql, timescale,
     trial::lasts,
@@ -51,7 +51,7 @@ const PRIVILEGES: &str = "
     from pg_database d, aclexplode(d.datacl) a where d.datname = current_database() and {lasts} order by 1, 2";
 
 /// What a database is made with, and statements for what a dump leaves out.
-pub(super) async fn properties(target: &Session) -> Answer<(BTreeMap<String, String>, Vec<String>)> {
+pub(super) async fn properties(target: &PostgresSession) -> Answer<(BTreeMap<String, String>, Vec<String>)> {
     let rows = target.rows(MADE_WITH, &[]).await?;
     let values = rows.into_iter().next().and_then(|row| <[Option<String>; 9]>::try_from(row).ok());
     let Some([encoding, collate, ctype, owner, provider, locale, rules, tablespace, drop]) = values else {
@@ -143,7 +143,7 @@ impl Source<'_> {
     }
 
     /// Gives a copy of files its settings and its owner: it belongs to whoever made it.
-    pub(super) async fn give_back(&self, server: &Session, admin: &Login, name: &str) -> Answer<()> {
+    pub(super) async fn give_back(&self, server: &PostgresSession, admin: &Login, name: &str) -> Answer<()> {
         timescale::keep_scheduler_out(server, self.make, name, false).await?;
         give_settings(server, admin, self.properties, name).await?;
         let owner = format!("alter database {} owner to {}", sql::name(name), sql::name(self.made("owner")));
@@ -153,7 +153,7 @@ impl Source<'_> {
 
 /// Gives the database `name` the settings among these properties.
 pub(super) async fn give_settings(
-    server: &Session,
+    server: &PostgresSession,
     admin: &Login,
     properties: &[String],
     name: &str,
@@ -211,7 +211,7 @@ impl Postgres {
         blocking(move || checked.verify()).await?;
         let found = self.find().await?;
         let (instance, dump) = (&found.primary.instance, set.directory.join(DUMP));
-        let server = Server::open(instance, &found.login, Purpose::Restore).await?;
+        let server = ServerSession::open(instance, &found.login, Purpose::Restore).await?;
         let (source, mark) = (set.source(&dump), self.scratch_mark(group));
         self.restore_as(&server.session, instance, &found.login, source, new_name, &mark).await?;
         settle(&server.session, &found.login, source, new_name).await?;
@@ -222,7 +222,7 @@ impl Postgres {
     /// [`settle`]. Answers which extensions it could not have.
     pub(super) async fn restore_as(
         &self,
-        session: &Session,
+        session: &PostgresSession,
         instance: &Instance,
         login: &Login,
         source: Source<'_>,
@@ -240,7 +240,7 @@ impl Postgres {
 
     async fn fill(
         &self,
-        session: &Session,
+        session: &PostgresSession,
         instance: &Instance,
         login: &Login,
         source: Source<'_>,
@@ -264,7 +264,7 @@ impl Postgres {
         let open = async || {
             let vanished =
                 || DatabaseCode::Statement.refuse(format!("{new_name} vanished while it was restored"));
-            Session::open(instance, new_name, login, Purpose::Restore).await?.ok_or_else(vanished)
+            PostgresSession::open(instance, new_name, login, Purpose::Restore).await?.ok_or_else(vanished)
         };
         if timescale::is_in(source.make) {
             timescale::keep_scheduler_out(session, source.make, new_name, true).await?;
@@ -288,7 +288,7 @@ impl Postgres {
     }
 
     /// Drops what this group left of scratch databases of this database, whoever crashed over them.
-    pub(super) async fn sweep_scratch(&self, session: &Session, group: &ClusterId) -> Answer<()> {
+    pub(super) async fn sweep_scratch(&self, session: &PostgresSession, group: &ClusterId) -> Answer<()> {
         for name in self.scratch_databases(session, group).await? {
             drop_database(session, &name).await?;
         }
@@ -298,7 +298,7 @@ impl Postgres {
     /// Their names.
     pub(super) async fn scratch_databases(
         &self,
-        session: &Session,
+        session: &PostgresSession,
         group: &ClusterId,
     ) -> Answer<Vec<String>> {
         self.own_databases(session, "scratch|restore", &self.scratch_mark(group)).await
@@ -307,7 +307,7 @@ impl Postgres {
     /// The databases of these `kinds` with this `mark`. One that was never finished has no mark yet, and still admits nobody.
     pub(super) async fn own_databases(
         &self,
-        session: &Session,
+        session: &PostgresSession,
         kinds: &str,
         mark: &str,
     ) -> Answer<Vec<String>> {
@@ -326,7 +326,7 @@ impl Postgres {
 
 /// Gives a restored database the privileges that the first one had. From then on its limit keeps everybody out.
 pub(super) async fn settle(
-    session: &Session,
+    session: &PostgresSession,
     login: &Login,
     source: Source<'_>,
     new_name: &str,
@@ -347,7 +347,7 @@ pub(super) async fn settle(
 }
 
 /// Drops a database of ours with the sessions in it. A provider's session cannot be ended, so it is waited for.
-pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
+pub(super) async fn drop_database(session: &PostgresSession, name: &str) -> Answer<()> {
     const VISIT_MAX: Duration = Duration::from_secs(60);
     let (statement, began) =
         (format!("drop database if exists {} with (force)", sql::name(name)), Instant::now());

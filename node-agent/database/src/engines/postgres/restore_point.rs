@@ -6,13 +6,13 @@
 //! while `save` runs shows whether the second server is of that moment.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::outline,
     dump::{PROGRAM_LIMIT, What},
     equal::{Compared, subscriptions},
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::{DUMP, Source, drop_database},
-    session::{Instance, Purpose, Session},
+    session::{Instance, PostgresSession, Purpose},
     sql,
     structure::unkept,
 };
@@ -20,12 +20,12 @@ use crate::{
     Answer, DatabaseCode, ProgramRun,
     acts::{Made, Proven},
     backup::{
-        manifest::{Proof, Reprinted},
+        manifest::{BackupVerification, Reprinted},
         set::BackupSet,
     },
     shared::{blocking, durable},
 };
-use lockkeeper_core::{cluster::WayBack, output::quoted, wording};
+use lockkeeper_core::{cluster::BackupMethod, output::quoted, wording};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{collections::BTreeMap, time::Duration};
@@ -97,14 +97,14 @@ fn second_server(said: &str, live: &Instance) -> Option<Instance> {
 }
 
 /// What a restore does not give back.
-async fn emptied(live: &Session) -> Answer<Vec<String>> {
+async fn emptied(live: &PostgresSession) -> Answer<Vec<String>> {
     let told = |table| format!("unlogged table {table} is restored empty, as after a crash");
     Ok(live.column(UNLOGGED, &[]).await?.into_iter().map(told).collect())
 }
 
 impl Postgres {
     async fn call(&self, arguments: &[&str], timeout: Duration) -> Answer<String> {
-        let WayBack::Program(command) = &self.spec.way_back else {
+        let BackupMethod::Program(command) = &self.spec.backup_method else {
             return Err(DatabaseCode::Unsupported.refuse(format!(
                 "an external program keeps this backup of {}, and the cluster file has no backup_command for it",
                 self.name
@@ -117,7 +117,7 @@ impl Postgres {
     }
 
     /// By day, without a change: whether a point could be saved and opened now.
-    pub(super) async fn could_save(&self, found: &Found) -> Answer<String> {
+    pub(super) async fn could_save(&self, found: &ConnectedServers) -> Answer<String> {
         let said = self.call(&["check"], CHECK_LIMIT).await?;
         let live = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let otherwise = Reprinted { otherwise: emptied(&live).await?, ..Reprinted::default() };
@@ -125,8 +125,9 @@ impl Postgres {
     }
 
     /// Lets the program save the server as it is now.
-    pub(super) async fn save_point(&self, found: &Found) -> Answer<RestorePoint> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Ledger).await?.session;
+    pub(super) async fn save_point(&self, found: &ConnectedServers) -> Answer<RestorePoint> {
+        let server =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::FencingTable).await?.session;
         self.drop_point_roles(&server).await?;
         let role = format!("lk_point_{}", uuid::Uuid::now_v7().simple());
         let (name, mark) = (sql::name(&role), sql::literal(&self.point_mark()));
@@ -148,7 +149,7 @@ impl Postgres {
     }
 
     /// Also those of an agent that died while the program saved.
-    pub(super) async fn drop_point_roles(&self, server: &Session) -> Answer<()> {
+    pub(super) async fn drop_point_roles(&self, server: &PostgresSession) -> Answer<()> {
         let ours = "select rolname::text from pg_roles where shobj_description(oid, 'pg_authid') = $1";
         for role in server.column(ours, &[&self.point_mark()]).await? {
             server.run(&format!("drop role if exists {}", sql::name(&role))).await?;
@@ -157,7 +158,7 @@ impl Postgres {
     }
 
     /// A set that is a point, with what a dump of it will not hold.
-    pub(super) async fn take_point(&self, found: &Found) -> Answer<Made> {
+    pub(super) async fn take_point(&self, found: &ConnectedServers) -> Answer<Made> {
         let live = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let (mut make, properties) = self.noted(found, &live).await?;
         let RestorePoint { word, role } = self.save_point(found).await?;
@@ -171,7 +172,7 @@ impl Postgres {
         Ok(said.lines().next().unwrap_or("it can be opened").to_owned())
     }
 
-    pub(super) async fn prove_point(&self, found: &Found, point: &RestorePoint) -> Answer<Proven> {
+    pub(super) async fn prove_point(&self, found: &ConnectedServers, point: &RestorePoint) -> Answer<Proven> {
         let said = self.verify_point(point).await?;
         let live = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
         let held = outline(&live).await?;
@@ -191,8 +192,8 @@ impl Postgres {
     /// The dump of `source` is made on the way.
     pub(super) async fn recover(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         (point, source): (&RestorePoint, Source<'_>),
         name: &str,
         mark: &str,
@@ -218,7 +219,7 @@ impl Postgres {
     }
 
     /// A session in the database as it was.
-    async fn open_point(&self, found: &Found, point: &RestorePoint) -> Answer<Session> {
+    async fn open_point(&self, found: &ConnectedServers, point: &RestorePoint) -> Answer<PostgresSession> {
         let said = self.call(&["open", &point.word], PROGRAM_LIMIT).await?;
         let second = second_server(&said, &found.primary.instance).ok_or_else(|| {
             DatabaseCode::Program.refuse(format!(
@@ -250,9 +251,9 @@ impl Postgres {
     /// Restores a set that is a point as `beside`. Only now is it known what the set holds, so its proof is told that.
     pub(super) async fn point_back(
         &self,
-        found: &Found,
-        server: &Session,
-        (set, point, proof): (&BackupSet, &RestorePoint, Proof),
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        (set, point, proof): (&BackupSet, &RestorePoint, BackupVerification),
         beside: &str,
         mark: &str,
     ) -> Answer<()> {
@@ -267,7 +268,7 @@ impl Postgres {
         otherwise.extend(proof.reprinted.otherwise);
         let reprinted =
             Reprinted { copy: held.inside, live: proof.reprinted.live, otherwise, sampled: Vec::new() };
-        let (set, proof) = (set.clone(), Proof { content: held.content, reprinted, ..proof });
+        let (set, proof) = (set.clone(), BackupVerification { content: held.content, reprinted, ..proof });
         blocking(move || set.keep_proof(&proof)).await
     }
 }

@@ -1,6 +1,6 @@
 //! What an administrator's login lacks. It need not be superuser; then it gets by grants what a superuser has anyway.
 
-use super::{Postgres, session::Session, sql};
+use super::{Postgres, session::PostgresSession, sql};
 use crate::{Answer, DatabaseCode};
 
 /// Attributes and memberships that the login lacks for the database `$1`, whose objects the role `$2` owns, or its owner if that is empty; no
@@ -32,7 +32,7 @@ const UNREADABLE: &str = "
 
 impl Postgres {
     /// Refuses a login that lacks a right, with the statement that gives it.
-    pub(super) async fn rights(&self, server: &Session, user: &str) -> Answer<String> {
+    pub(super) async fn rights(&self, server: &PostgresSession, user: &str) -> Answer<String> {
         let rows = server.rows(LACKS, &[&self.spec.name, &self.spec.owner]).await?;
         let Some([attributes, roles]) = rows.into_iter().next().and_then(|row| <[_; 2]>::try_from(row).ok())
         else {
@@ -57,22 +57,22 @@ impl Postgres {
 }
 
 /// Refuses the session's database as the place of the fencing table if an ordinary role created it: its triggers would run as ours.
-pub(super) async fn own_ledger(session: &Session) -> Answer<()> {
-    let stranger = "select r.rolname::text from pg_database d join pg_roles r on r.oid = d.datdba
+pub(super) async fn own_fencing_table(session: &PostgresSession) -> Answer<()> {
+    let other_owner = "select r.rolname::text from pg_database d join pg_roles r on r.oid = d.datdba
                     where d.datname = current_database() and not (r.rolsuper or r.rolcreaterole or r.rolname in (current_user, session_user))";
-    match session.column(stranger, &[]).await?.first() {
+    match session.column(other_owner, &[]).await?.first() {
         None => Ok(()),
         Some(owner) => Err(DatabaseCode::Admin.refuse(format!(
             "the database {0} on {1} belongs to {owner}, which is no administrator, so it cannot hold the fencing table. If {owner} is \
              Lockkeeper's former login, give the database to the present one; otherwise rename it",
-            super::ledger::LEDGER,
+            super::fencing_table::FENCING_DATABASE,
             session.instance
         ))),
     }
 }
 
 /// Refuses a database that the session's login cannot read whole: its dump would end in the middle.
-pub(super) async fn readable(live: &Session) -> Answer<()> {
+pub(super) async fn readable(live: &PostgresSession) -> Answer<()> {
     let closed = live.column(UNREADABLE, &[]).await?;
     if closed.is_empty() {
         return Ok(());

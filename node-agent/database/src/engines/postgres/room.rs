@@ -6,11 +6,11 @@ pub(super) mod locks;
 pub(super) mod sessions;
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     extensions::LeftOut,
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::{Source, drop_database},
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
 };
 use crate::{Answer, DatabaseCode, backup::space};
 use lockkeeper_core::plan::trial::size;
@@ -56,8 +56,8 @@ impl Postgres {
     /// As [`Self::restore_as`], for as long as the server has room. How much of its log it keeps meanwhile is not known before.
     pub(super) async fn restore_within_room(
         &self,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         source: Source<'_>,
         name: &str,
         mark: &str,
@@ -72,7 +72,7 @@ impl Postgres {
     }
 
     /// How much room a copy needs on the server, and whether it is there as far as this host can see.
-    pub(super) async fn server_room(&self, found: &Found) -> Answer<String> {
+    pub(super) async fn server_room(&self, found: &ConnectedServers) -> Answer<String> {
         let Storage { bytes, tablespace, here } = self.storage(found).await?;
         let megabytes = bytes.div_ceil(1_000_000);
         let needed = format!(
@@ -88,7 +88,7 @@ impl Postgres {
     }
 
     /// The same for the preflight checks, which also ask a server on another host.
-    pub(super) async fn check_server_room(&self, found: &Found) -> Answer<String> {
+    pub(super) async fn check_server_room(&self, found: &ConnectedServers) -> Answer<String> {
         let storage = self.storage(found).await?;
         let Some(measured) = self.measured(found, &storage).await else {
             return self.server_room(found).await;
@@ -101,7 +101,7 @@ impl Postgres {
 
     /// Refuses if this host sees that the files of `database` would not fit beside the live one's. Users wait for that copy, so what
     /// cannot be told does not stop it.
-    pub(super) async fn room_for(&self, found: &Found, database: &str) -> Answer<()> {
+    pub(super) async fn room_for(&self, found: &ConnectedServers, database: &str) -> Answer<()> {
         let Ok(Storage { here: Some((place, _)), .. }) = self.storage(found).await else { return Ok(()) };
         let size =
             found.primary.session.value("select pg_database_size($1::text::name)::text", &[&database]).await;
@@ -109,10 +109,10 @@ impl Postgres {
     }
 
     /// How large a copy is, and where it would lie.
-    pub(super) async fn storage(&self, found: &Found) -> Answer<Storage> {
+    pub(super) async fn storage(&self, found: &ConnectedServers) -> Answer<Storage> {
         let live = Storage::of(&self.inspector(found).await?).await?;
         let Some((instance, login)) = &found.trial_server else { return Ok(live) };
-        let there = Server::open(instance, login, Purpose::Inspect).await?.session;
+        let there = ServerSession::open(instance, login, Purpose::Inspect).await?.session;
         let place = there.column(TABLESPACE, &[&live.tablespace]).await?.concat();
         let here = Storage::of(&there)
             .await?
@@ -124,7 +124,7 @@ impl Postgres {
 
 impl Storage {
     /// That of the session's database.
-    async fn of(target: &Session) -> Answer<Self> {
+    async fn of(target: &PostgresSession) -> Answer<Self> {
         let rows = match target.rows(SIZE, &[]).await {
             Err(refusal) if refusal.code == DatabaseCode::Admin => target.rows(SIZE_ALONE, &[]).await?,
             other => other?,

@@ -6,7 +6,7 @@
 use super::{
     confined::{Confined, READER, Reader},
     digest,
-    session::Session,
+    session::PostgresSession,
 };
 use crate::{Answer, DatabaseCode};
 
@@ -24,7 +24,7 @@ const VERSIONS: &str =
     "select count(*) || ' ' || coalesce(sum(hashtextextended(xmin::text, 0)), 0) as versions from only ";
 
 /// Equal texts: no row of the session's database was written in between, unless to an `exempt` table.
-pub(super) async fn read(session: &Session, exempt: &[String]) -> Answer<String> {
+pub(super) async fn read(session: &PostgresSession, exempt: &[String]) -> Answer<String> {
     let confined = Confined::begin(session, None).await?;
     let mut hasher = blake3::Hasher::new();
     for table in session.rows(&TABLES.replace("{reader}", READER), &[&exempt]).await? {

@@ -4,9 +4,9 @@
 
 use super::{
     Postgres,
-    ledger::{self, LEDGER, MADE, MAINTENANCE},
+    fencing_table::{self, FENCING_DATABASE, MADE, MAINTENANCE},
     restore::drop_database,
-    session::{Instance, Login, Purpose, Session},
+    session::{Instance, Login, PostgresSession, Purpose},
     sql::{literal, name},
 };
 use crate::{
@@ -36,13 +36,13 @@ struct Tested {
     admin: Login,
     version: String,
     /// Holds the lock, and does nothing else.
-    turn: Session,
+    turn: PostgresSession,
 }
 
 /// A session in a database that every server has, and that the self-test never drops.
-async fn maintenance(instance: &Instance, admin: &Login, purpose: Purpose) -> Answer<Session> {
+async fn maintenance(instance: &Instance, admin: &Login, purpose: Purpose) -> Answer<PostgresSession> {
     for database in MAINTENANCE {
-        if let Some(session) = Session::open(instance, database, admin, purpose).await? {
+        if let Some(session) = PostgresSession::open(instance, database, admin, purpose).await? {
             return Ok(session);
         }
     }
@@ -56,7 +56,7 @@ impl Reachable for Postgres {
     async fn server<'a>(&'a self) -> Answer<Box<dyn Server + 'a>> {
         let admin = self.login().await?;
         for instance in self.instances()? {
-            let turn = maintenance(&instance, &admin, Purpose::Ledger).await?;
+            let turn = maintenance(&instance, &admin, Purpose::FencingTable).await?;
             if !turn.is_standby(&instance).await? {
                 let version = turn.value("select version()", &[]).await?;
                 return Ok(Box::new(Tested { admin, version, turn }));
@@ -67,14 +67,16 @@ impl Reachable for Postgres {
 }
 
 impl Tested {
-    async fn session(&self) -> Answer<Session> {
+    async fn session(&self) -> Answer<PostgresSession> {
         maintenance(&self.turn.instance, &self.admin, Purpose::Restore).await
     }
 
     /// A session in the fencing table's database, with the names that it lists; none if there is no such database.
-    async fn fencing(&self) -> Answer<Option<(Session, FencingUse)>> {
-        let found = ledger::Server::open(&self.turn.instance, &self.admin, Purpose::Ledger).await?;
-        if !found.has_ledger {
+    async fn fencing(&self) -> Answer<Option<(PostgresSession, FencingUse)>> {
+        let found =
+            fencing_table::ServerSession::open(&self.turn.instance, &self.admin, Purpose::FencingTable)
+                .await?;
+        if !found.has_fencing_table {
             return Ok(None);
         }
         let listed = match found.session.value(MADE, &[]).await?.as_str() {
@@ -89,10 +91,10 @@ impl Tested {
         let Some((inside, listed)) = self.fencing().await? else { return Ok(()) };
         drop(inside);
         if listed.others {
-            return Err(DatabaseCode::Ledger.refuse("an upgrade has just begun to use it"));
+            return Err(DatabaseCode::FencingTable.refuse("an upgrade has just begun to use it"));
         }
         // Not by force: the server refuses while an agent is connected.
-        session.run(&format!("drop database {LEDGER}")).await
+        session.run(&format!("drop database {FENCING_DATABASE}")).await
     }
 }
 
@@ -115,7 +117,7 @@ impl Server for Tested {
         let [owner, application, neighbour] =
             [names.database(), names.application(), names.neighbour()].map(|text| name(&text));
         let password = |login: &Login| literal(&scram::salted(&login.password));
-        if !session.column(DATABASES, &[]).await?.iter().any(|database| database == LEDGER) {
+        if !session.column(DATABASES, &[]).await?.iter().any(|database| database == FENCING_DATABASE) {
             session.run(&format!("create role {}", name(&names.fencing_marker()))).await?;
         }
         for statement in [
@@ -140,7 +142,8 @@ impl Server for Tested {
         // On Azure the schema belongs to the provider's role, and not to the owner of the database.
         if super::managed::provider(&session).await?.is_some()
             && let Some(inside) =
-                Session::open(&session.instance, &names.database(), &self.admin, Purpose::Restore).await?
+                PostgresSession::open(&session.instance, &names.database(), &self.admin, Purpose::Restore)
+                    .await?
         {
             inside.run(&format!("grant all on schema public to {owner}")).await?;
         }
@@ -148,7 +151,7 @@ impl Server for Tested {
     }
 
     async fn log_in(&self, login: &Login, database: &str) -> Answer<Option<Box<dyn Client>>> {
-        let opened = Session::open(&self.turn.instance, database, login, Purpose::Ledger).await;
+        let opened = PostgresSession::open(&self.turn.instance, database, login, Purpose::FencingTable).await;
         let opened = opened.map_err(|mut refusal| {
             if refusal.text.contains("pg_hba.conf") {
                 refusal.text +=
@@ -209,7 +212,7 @@ impl Server for Tested {
 }
 
 #[async_trait]
-impl Client for Session {
+impl Client for PostgresSession {
     async fn execute(&self, sql: &str) -> Answer<()> {
         self.run(sql).await
     }

@@ -56,7 +56,7 @@ impl Purpose {
              -c timezone=UTC -c bytea_output=hex -c extra_float_digits=3"
         );
         match self {
-            Purpose::Ledger => format!(
+            Purpose::FencingTable => format!(
                 "{common} -c search_path=pg_catalog -c synchronous_commit=on -c idle_in_transaction_session_timeout={}",
                 IDLE_ACT_LIMIT.as_millis()
             ),
@@ -102,7 +102,7 @@ impl Drop for Connection {
 /// The methods that call the driver box their futures. Otherwise the compiler proves the driver's futures `Send` again for each
 /// trait method that awaits one, which is slow.
 #[derive(Debug)]
-pub struct Session {
+pub struct PostgresSession {
     connection: Arc<Connection>,
     /// Statements that may still run, or have left a transaction broken.
     unsettled: AtomicUsize,
@@ -114,7 +114,7 @@ pub struct Session {
     pub instance: Instance,
 }
 
-impl Drop for Session {
+impl Drop for PostgresSession {
     fn drop(&mut self) {
         if *self.begun.get_mut() || *self.unsettled.get_mut() > 0 {
             self.connection.driver.abort();
@@ -134,14 +134,14 @@ pub struct Spare {
 
 impl Spare {
     /// The session, unless somebody has it, or left it in the middle of something.
-    pub fn take(&self) -> Option<Session> {
+    pub fn take(&self) -> Option<PostgresSession> {
         let idle = self.connection.idle.swap(false, Ordering::Acquire);
-        idle.then(|| Session::on(self.connection.clone(), self.version, &self.instance))
+        idle.then(|| PostgresSession::on(self.connection.clone(), self.version, &self.instance))
     }
 }
 
 /// A row, all of whose columns are text.
-pub type Row = Vec<Option<String>>;
+pub type PostgresRow = Vec<Option<String>>;
 
 /// A text of the server's. Without an encoding some of its bytes may be no letters.
 struct Text(String);
@@ -161,13 +161,13 @@ impl<'r> FromSql<'r> for Text {
     }
 }
 
-impl Session {
+impl PostgresSession {
     fn on(connection: Arc<Connection>, version: u32, instance: &Instance) -> Self {
         let (unsettled, begun) = (AtomicUsize::new(0), AtomicBool::new(false));
         Self { connection, unsettled, begun, version, instance: instance.clone() }
     }
 
-    /// For a session whose users change no setting, take no lock that outlasts a transaction, and begin those by [`Session::begin`].
+    /// For a session whose users change no setting, take no lock that outlasts a transaction, and begin those by [`PostgresSession::begin`].
     pub fn spare(&self) -> Spare {
         Spare { connection: self.connection.clone(), version: self.version, instance: self.instance.clone() }
     }
@@ -232,7 +232,7 @@ impl Session {
         &'a self,
         sql: &'a str,
         values: &'a [&(dyn ToSql + Sync)],
-    ) -> BoxFuture<'a, Answer<Vec<Row>>> {
+    ) -> BoxFuture<'a, Answer<Vec<PostgresRow>>> {
         Box::pin(async move {
             let rows = self.waited(self.connection.client.query(sql, values)).await?;
             let rows = rows.map_err(|error| failed(&error))?;
@@ -291,13 +291,13 @@ impl Session {
         Ok(())
     }
 
-    /// Begins a transaction, which [`Session::commit`] ends.
+    /// Begins a transaction, which [`PostgresSession::commit`] ends.
     pub async fn begin(&self) -> Answer<()> {
         self.begun.store(true, Ordering::Relaxed);
         self.run("begin").await
     }
 
-    /// Makes real what was done since [`Session::begin`].
+    /// Makes real what was done since [`PostgresSession::begin`].
     pub async fn commit(&self) -> Answer<()> {
         self.run("commit").await?;
         self.begun.store(false, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! What the server gives the application's login when it comes in: settings of the role, which no other role inherits. The
 //! login of an upgrade needs them too; without its search path a tool finds no tables and installs afresh.
 
-use super::{session::Session, sql};
+use super::{session::PostgresSession, sql};
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::cluster::DatabaseSpec;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,17 +46,17 @@ impl Own {
 
 /// Settings of the application's login.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Settings {
+pub struct LoginSettings {
     /// Whose they are; empty: nobody has any.
     from: String,
     own: Own,
 }
 
-impl Settings {
+impl LoginSettings {
     /// Reads them. `usual_path` is the search path of a login without settings, `off` are logins that an older build
     /// switched off.
     pub async fn of_application(
-        session: &Session,
+        session: &PostgresSession,
         spec: &DatabaseSpec,
         admin: &str,
         owner: &str,
@@ -117,7 +117,7 @@ fn chosen(
     logins: &BTreeSet<String>,
     usual_path: &str,
     all: &BTreeMap<String, Own>,
-) -> Answer<Settings> {
+) -> Answer<LoginSettings> {
     let only = match named {
         "" if logins.contains(owner) => Some(owner),
         "" => match logins.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
@@ -129,7 +129,7 @@ fn chosen(
     };
     if let Some(login) = only {
         let own = all.get(login).cloned().unwrap_or_default();
-        return Ok(Settings { from: login.to_owned(), own: as_seen_by(login, owner, usual_path, own) });
+        return Ok(LoginSettings { from: login.to_owned(), own: as_seen_by(login, owner, usual_path, own) });
     }
     let seen = |login: &String| {
         let own = all.get(login).cloned().unwrap_or_default();
@@ -137,16 +137,16 @@ fn chosen(
     };
     let with: Vec<(String, Own)> = logins.iter().filter(|login| all.contains_key(*login)).map(seen).collect();
     let names = with.iter().map(|(login, _)| login.as_str()).collect::<Vec<_>>().join(", ");
-    let Some((_, first)) = with.first() else { return Ok(Settings::default()) };
+    let Some((_, first)) = with.first() else { return Ok(LoginSettings::default()) };
     if with.iter().all(|(_, own)| own == first) {
-        return Ok(Settings { from: names, own: first.clone() });
+        return Ok(LoginSettings { from: names, own: first.clone() });
     }
     let paths: BTreeSet<&String> = with.iter().filter_map(|(_, own)| own.get("search_path")).collect();
     match paths.into_iter().collect::<Vec<_>>().as_slice() {
-        [] => Ok(Settings::default()),
+        [] => Ok(LoginSettings::default()),
         [path] => {
             let here = [("search_path".to_owned(), (*path).clone())].into();
-            Ok(Settings { from: names, own: Own { here, ..Own::default() } })
+            Ok(LoginSettings { from: names, own: Own { here, ..Own::default() } })
         }
         several => Err(DatabaseCode::Unsupported.refuse(format!(
             "{names} act as {owner} and have different search paths ({several:?}): an upgrade with the wrong one finds no tables. \
@@ -209,13 +209,13 @@ mod tests {
         Own { everywhere, here: [("work_mem".into(), "9MB".into())].into() }
     }
 
-    fn choose(named: &str, logins: &[&str], all: &[(&str, Own)]) -> Answer<Settings> {
+    fn choose(named: &str, logins: &[&str], all: &[(&str, Own)]) -> Answer<LoginSettings> {
         let logins = logins.iter().map(|login| (*login).to_owned()).collect();
         let all = all.iter().map(|(role, own)| ((*role).to_owned(), own.clone())).collect();
         chosen(named, "shop", &logins, USUAL, &all)
     }
 
-    fn path(settings: &Settings) -> Option<&str> {
+    fn path(settings: &LoginSettings) -> Option<&str> {
         settings.own.get("search_path").map(String::as_str)
     }
 
@@ -240,7 +240,7 @@ mod tests {
         let refusal = choose("", &["web", "job"], &[("web", own("a")), ("job", own("b"))]).unwrap_err();
         assert_eq!(refusal.code, DatabaseCode::Unsupported);
         assert!(refusal.text.contains("application = "), "{refusal}");
-        assert_eq!(choose("", &["web", "job"], &[]).unwrap(), Settings::default());
+        assert_eq!(choose("", &["web", "job"], &[]).unwrap(), LoginSettings::default());
     }
 
     #[test]

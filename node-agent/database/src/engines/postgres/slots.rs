@@ -1,7 +1,7 @@
 //! Logical replication slots: they belong to one database, follow it when it gets another name, and hold the server's log
 //! back until their reader comes. No dump holds them. A subscription is the reader of such a slot on another server.
 
-use super::{session::Session, sql};
+use super::{session::PostgresSession, sql};
 use crate::Answer;
 
 /// Logical slots of the databases `$1`: name, plugin, database, and how much of the log each holds.
@@ -17,7 +17,7 @@ const SUBSCRIPTIONS: &str = "
     from pg_subscription s join pg_database d on d.oid = s.subdbid where d.datname::text = any ($1) order by 2, 1";
 
 /// What a restore of the database would do to its slots; nothing when it has none.
-pub(super) async fn told(session: &Session, database: &str) -> Answer<Option<String>> {
+pub(super) async fn told(session: &PostgresSession, database: &str) -> Answer<Option<String>> {
     let names: Vec<String> = session
         .rows(SLOTS, &[&vec![database]])
         .await?
@@ -34,7 +34,7 @@ pub(super) async fn told(session: &Session, database: &str) -> Answer<Option<Str
 }
 
 /// For the closing text: the slots that stayed with these failed databases.
-pub(super) async fn not_restored(session: &Session, failed: &[String]) -> Answer<Vec<String>> {
+pub(super) async fn not_restored(session: &PostgresSession, failed: &[String]) -> Answer<Vec<String>> {
     let told = |row: &Vec<Option<String>>| match row.as_slice() {
         [Some(slot), _, Some(database), _] => Some(format!(
             "replication slot {slot} stayed with {database}, gets no changes and retains WAL until you drop and recreate it"
@@ -45,7 +45,7 @@ pub(super) async fn not_restored(session: &Session, failed: &[String]) -> Answer
 }
 
 /// After a restore: slots and subscriptions that stayed with the failed databases, and what is to be done with each.
-pub(super) async fn left_behind(session: &Session, live: &str, kept: &[String]) -> Answer<String> {
+pub(super) async fn left_behind(session: &PostgresSession, live: &str, kept: &[String]) -> Answer<String> {
     let mut text = String::new();
     for row in session.rows(SLOTS, &[&kept]).await? {
         let [Some(slot), Some(plugin), Some(database), held] = row.as_slice() else { continue };

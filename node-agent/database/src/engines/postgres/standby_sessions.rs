@@ -4,11 +4,11 @@
 //! database is replaced with a copy of itself. Where that cannot be done, the listed standbys are told directly.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::why_no_copy,
-    ledger::Server,
+    fencing_table::ServerSession,
     restore::drop_database,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
     slots, sql,
 };
 use crate::{Answer, DatabaseCode, lockout::sessions::SAMPLE_GAP};
@@ -45,7 +45,7 @@ const MARKED: &str = "
     where datname::text = any ($1) and right(shobj_description(oid, 'pg_database'), length($2)) = $2";
 
 /// False only if the server shows that it has none.
-pub(super) async fn may_have_standbys(found: &Found) -> Answer<bool> {
+pub(super) async fn may_have_standbys(found: &ConnectedServers) -> Answer<bool> {
     let session = &found.primary.session;
     if !found.standbys.is_empty() || !found.silent.is_empty() || !found.place.has_positions() {
         return Ok(true);
@@ -62,7 +62,11 @@ pub(super) async fn may_have_standbys(found: &Found) -> Answer<bool> {
 
 impl Postgres {
     /// The failed databases whose comment has this ending.
-    pub(super) async fn failed_with(&self, found: &Found, ending: &str) -> Answer<Vec<[String; 4]>> {
+    pub(super) async fn failed_with(
+        &self,
+        found: &ConnectedServers,
+        ending: &str,
+    ) -> Answer<Vec<[String; 4]>> {
         let rows =
             found.primary.session.rows(MARKED, &[&self.failed_databases(found).await?, &ending]).await?;
         Ok(rows
@@ -72,7 +76,7 @@ impl Postgres {
     }
 
     /// For `check`: refuses if a standby is connected on which a restore could not end sessions.
-    pub(super) async fn could_end_standby_sessions(&self, found: &Found) -> Answer<()> {
+    pub(super) async fn could_end_standby_sessions(&self, found: &ConnectedServers) -> Answer<()> {
         let connected: usize = found.primary.session.value(CONNECTED, &[]).await?.parse().unwrap_or(0);
         if connected <= found.standbys.len() + found.silent.len() {
             return Ok(());
@@ -86,7 +90,7 @@ impl Postgres {
         })
     }
 
-    async fn can_replace(&self, found: &Found, database: &str) -> Answer<()> {
+    async fn can_replace(&self, found: &ConnectedServers, database: &str) -> Answer<()> {
         let session = &found.primary.session;
         let tied = slots::left_behind(session, &self.spec.name, &[database.to_owned()]).await?;
         let tied = (!tied.is_empty()).then(|| format!("{database} has a replication slot or a subscription"));
@@ -97,8 +101,9 @@ impl Postgres {
     }
 
     /// After a restore, also one of an earlier attempt.
-    pub(super) async fn end_standby_sessions(&self, work: &Work, found: &Found) -> Answer<()> {
-        let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
+    pub(super) async fn end_standby_sessions(&self, work: &Work, found: &ConnectedServers) -> Answer<()> {
+        let server =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
         self.sweep_scratch(&server, &work.cluster).await?;
         for [failed, oid, owner, comment] in self.failed_with(found, PENDING).await? {
             let comment = comment.trim_end_matches(PENDING);
@@ -121,8 +126,8 @@ impl Postgres {
     async fn replace(
         &self,
         work: &Work,
-        found: &Found,
-        server: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
         [failed, owner, comment]: [&str; 3],
     ) -> Answer<()> {
         self.can_replace(found, failed).await?;
@@ -147,13 +152,13 @@ impl Postgres {
     }
 
     /// Returns whether that has reached every standby that is listed, is connected or has a slot.
-    async fn end_on_listed(&self, found: &Found, oid: &str) -> Answer<bool> {
+    async fn end_on_listed(&self, found: &ConnectedServers, oid: &str) -> Answer<bool> {
         const RENAMED: &str = "select count(*)::text from pg_database where oid::text = $1 and datname <> $2";
         const END: &str =
             "select pg_terminate_backend(pid)::text from pg_stat_activity where datid::text = $1";
         const IDLE_SLOTS: &str =
             "select count(*)::text from pg_replication_slots where slot_type = 'physical' and not active";
-        let end = async |standby: &Server| {
+        let end = async |standby: &ServerSession| {
             while standby.session.value(RENAMED, &[&oid, &self.spec.name]).await? == "0" {
                 tokio::time::sleep(SAMPLE_GAP).await;
             }

@@ -3,9 +3,9 @@
 //! What a standby has stored counts, whether or not it has replayed it: a promotion replays it first.
 
 use super::{
-    Found,
-    ledger::Server,
-    session::{Instance, Row},
+    ConnectedServers,
+    fencing_table::ServerSession,
+    session::{Instance, PostgresRow},
 };
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::observe::{Replication, Standby};
@@ -31,7 +31,7 @@ const OWN: &str = "
                 then (greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0')::text end,
            current_setting('primary_slot_name'), host(inet_server_addr())";
 
-pub(super) async fn observe(found: &Found) -> Answer<Replication> {
+pub(super) async fn observe(found: &ConnectedServers) -> Answer<Replication> {
     let session = &found.primary.session;
     let (listed, own) = (found.primary.instance.to_string(), &found.place.address);
     let primary = if listed == *own { listed } else { format!("{own} via {listed}") };
@@ -83,7 +83,7 @@ fn claim(listed: &mut Standby, followers: &mut Vec<[String; 3]>, is_it: impl Fn(
     }
 }
 
-async fn own_account(found: &Found, server: &Server) -> Answer<[String; 4]> {
+async fn own_account(found: &ConnectedServers, server: &ServerSession) -> Answer<[String; 4]> {
     let rows = match server.session.rows(OWN, &[&found.place.timeline.to_string()]).await {
         Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Ok(Default::default()),
         rows => rows?,
@@ -105,6 +105,6 @@ fn plain(name: &str) -> String {
     name.trim_start_matches('-').replace(|c: char| !c.is_ascii_alphanumeric() && !"_-.:@/".contains(c), "_")
 }
 
-fn texts<const N: usize>(row: Row) -> Option<[String; N]> {
+fn texts<const N: usize>(row: PostgresRow) -> Option<[String; N]> {
     <[Option<String>; N]>::try_from(row).ok().map(|columns| columns.map(Option::unwrap_or_default))
 }

@@ -2,12 +2,12 @@
 //! a copy can only be compared with those of another copy. The same shows by day whether this database can be restored.
 
 use super::{
-    Found, Postgres, catalog,
+    ConnectedServers, Postgres, catalog,
     dump::What,
     extensions::LeftOut,
     marked::Catalog,
     restore::{Source, drop_database, settle},
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
 };
 use crate::{Answer, DatabaseCode, Refusal, shared::workspace::Workspace};
 use std::path::Path;
@@ -31,9 +31,9 @@ impl Postgres {
     /// Dumps the structure of `live`, restores it as `name`, reads that and drops it, whatever happens.
     pub(super) async fn copy_structure(
         &self,
-        found: &Found,
-        server: &Session,
-        live: &Session,
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        live: &PostgresSession,
         name: &str,
         mark: &str,
     ) -> Answer<Copied> {
@@ -45,9 +45,10 @@ impl Postgres {
         let source = Source { dump: file, make: &make, properties: &properties };
         let left_out = self.restore_as(server, instance, login, source, name, mark).await?;
         let read = async {
-            let copy = Session::open(instance, name, login, Purpose::ReadAll).await?.ok_or_else(|| {
-                DatabaseCode::Statement.refuse(format!("{name} vanished while it was read"))
-            })?;
+            let copy =
+                PostgresSession::open(instance, name, login, Purpose::ReadAll).await?.ok_or_else(|| {
+                    DatabaseCode::Statement.refuse(format!("{name} vanished while it was read"))
+                })?;
             let inside = catalog::read(&copy).await?;
             drop(copy);
             settle(server, login, source, name).await?;

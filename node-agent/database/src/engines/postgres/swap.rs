@@ -2,17 +2,17 @@
 //! database is closed to everybody.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::copy_of,
     connect,
     copy_check::is_counted,
     copy_renamed::present_name,
     equal::Held,
-    ledger::Server,
+    fencing_table::ServerSession,
     lost_copy::RETAKEN,
     restore::{DUMP, Source, drop_database},
     restore_point::RestorePoint,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
     slots, sql,
     standby_sessions::{NOT_ENDED, PENDING, may_have_standbys},
 };
@@ -20,11 +20,11 @@ use crate::{
     Answer, DatabaseCode, FailedDatabase,
     acts::{Acting, Reach, Restoring, Swaps, Watches},
     backup::{
-        manifest::{Proof, Reprinted},
+        manifest::{BackupVerification, Reprinted},
         set::BackupSet,
     },
     lockout::{
-        ledger::DoorRow,
+        fencing_table::LockoutRow,
         sessions::{SAMPLE_GAP, Sessions},
     },
     shared::blocking,
@@ -42,14 +42,20 @@ const KEPT: &str = "select datconnlimit::text, coalesce(shobj_description(oid, '
 
 #[async_trait]
 impl Swaps for Postgres {
-    async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+    async fn swap(
+        &self,
+        work: &Work,
+        found: ConnectedServers,
+        set: &BackupSet,
+        proof: BackupVerification,
+    ) -> Answer<()> {
         self.prove_quiet(&found, None, found.primary.session.finish_logins(&self.spec.name).await?).await?;
         // Whoever may not end the sessions that are tolerated learns it now, not after hours.
         turn_out(&found.primary.session, &self.spec.name).await?;
         let mut beside = self.database_for("restore", work.token);
         fits(&beside)?;
         let instance = &found.primary.instance;
-        let server = Server::open(instance, &found.login, Purpose::Restore).await?.session;
+        let server = ServerSession::open(instance, &found.login, Purpose::Restore).await?.session;
         self.sweep_scratch(&server, &work.cluster).await?;
         let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(&work.cluster));
         let source = set.source(&dump);
@@ -78,7 +84,7 @@ impl Swaps for Postgres {
             self.dump_back(&found, &server, (set, source, proof), &beside, &mark).await?;
         }
         drop(server);
-        let found = Self::with_ledger(found).await?;
+        let found = Self::with_fencing_table(found).await?;
         self.exchange(work, set.name_in_log(), &found, &beside).await?;
         // A dump has no planner statistics. Missing ones make queries slow, which is no reason to keep users out.
         if copy_of(set).is_none() {
@@ -95,12 +101,12 @@ impl Swaps for Postgres {
         Ok(())
     }
 
-    async fn is_finished(&self, found: &Found, work: &Work) -> Answer<bool> {
+    async fn is_finished(&self, found: &ConnectedServers, work: &Work) -> Answer<bool> {
         Ok(self.failed_with(found, PENDING).await?.is_empty()
             && self.scratch_databases(&found.primary.session, &work.cluster).await?.is_empty())
     }
 
-    async fn after_swap(&self, found: &Found, work: &Work) -> Answer<()> {
+    async fn after_swap(&self, found: &ConnectedServers, work: &Work) -> Answer<()> {
         if self.is_finished(found, work).await? {
             Ok(())
         } else {
@@ -108,7 +114,12 @@ impl Swaps for Postgres {
         }
     }
 
-    async fn not_restored(&self, found: &Found, set: &BackupSet, proof: &Proof) -> Answer<Vec<String>> {
+    async fn not_restored(
+        &self,
+        found: &ConnectedServers,
+        set: &BackupSet,
+        proof: &BackupVerification,
+    ) -> Answer<Vec<String>> {
         let is_of_set = |name: &String| name.contains(&format!("{FAILED}{}", set.name_in_log()));
         let failed = Vec::from_iter(self.failed_databases(found).await?.into_iter().filter(is_of_set));
         let mut missing = slots::not_restored(&found.primary.session, &failed).await?;
@@ -120,13 +131,17 @@ impl Swaps for Postgres {
         Ok(missing)
     }
 
-    async fn kept(&self, found: &Found) -> Answer<String> {
+    async fn kept(&self, found: &ConnectedServers) -> Answer<String> {
         let kept = self.failed_databases(found).await?;
         let slots = slots::left_behind(&found.primary.session, &self.spec.name, &kept).await?;
         Ok(format!("kept and closed: {}{slots}", kept.join(", ")))
     }
 
-    async fn failed_names(&self, found: &Found, failed: FailedDatabase<'_>) -> Answer<Vec<String>> {
+    async fn failed_names(
+        &self,
+        found: &ConnectedServers,
+        failed: FailedDatabase<'_>,
+    ) -> Answer<Vec<String>> {
         // Whoever has opened it to connections has a use for it.
         let names = "select datname::text from pg_database
             where not datallowconn and strpos(datname::text, $1) > 0
@@ -141,9 +156,14 @@ impl Swaps for Postgres {
             .await
     }
 
-    async fn drop_kept(&self, found: &Found, _failed: FailedDatabase<'_>, name: &str) -> Answer<()> {
+    async fn drop_kept(
+        &self,
+        found: &ConnectedServers,
+        _failed: FailedDatabase<'_>,
+        name: &str,
+    ) -> Answer<()> {
         drop_database(
-            &Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session,
+            &ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session,
             name,
         )
         .await
@@ -152,7 +172,7 @@ impl Swaps for Postgres {
 
 impl Postgres {
     /// All that restores have put aside of this database.
-    pub(super) async fn failed_databases(&self, found: &Found) -> Answer<Vec<String>> {
+    pub(super) async fn failed_databases(&self, found: &ConnectedServers) -> Answer<Vec<String>> {
         let kept = "select datname::text from pg_database where starts_with(datname::text, $1) or strpos(datname::text, $2) > 0
                     order by 1";
         let [whole, cut] = [&self.spec.name, &sign(&self.spec.name)].map(|name| format!("{name}{FAILED}"));
@@ -162,9 +182,9 @@ impl Postgres {
     /// Restores a dump as `beside`, which must hold what the set was proven to hold.
     async fn dump_back(
         &self,
-        found: &Found,
-        server: &Session,
-        (set, source, proof): (&BackupSet, Source<'_>, Proof),
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        (set, source, proof): (&BackupSet, Source<'_>, BackupVerification),
         beside: &str,
         mark: &str,
     ) -> Answer<()> {
@@ -176,7 +196,7 @@ impl Postgres {
                 // A proof of the first builds does not say what is inside; the look after the swap asks for that.
                 if proof.reprinted.is_empty() {
                     let reprinted = Reprinted { copy: inside, ..Reprinted::default() };
-                    let (set, proof) = (set.clone(), Proof { reprinted, ..proof });
+                    let (set, proof) = (set.clone(), BackupVerification { reprinted, ..proof });
                     blocking(move || set.keep_proof(&proof)).await?;
                 }
             }
@@ -196,9 +216,15 @@ impl Postgres {
     }
 
     /// An earlier attempt has made the copy the live database, and was not heard of.
-    async fn confirm_renamed(&self, work: &Work, found: Found, set: &BackupSet, proof: &Proof) -> Answer<()> {
+    async fn confirm_renamed(
+        &self,
+        work: &Work,
+        found: ConnectedServers,
+        set: &BackupSet,
+        proof: &BackupVerification,
+    ) -> Answer<()> {
         self.is_pristine(&found, &self.spec.name, set, proof).await?;
-        let found = Self::with_ledger(found).await?;
+        let found = Self::with_fencing_table(found).await?;
         match Restoring::begin(self, work, &found).await? {
             Some(restoring) => restoring.finish(work, "the failed database of an earlier attempt").await,
             None => Ok(()),
@@ -206,11 +232,12 @@ impl Postgres {
     }
 
     /// The names change hands in one transaction, in which the ledger goes on with the restored database.
-    async fn exchange(&self, work: &Work, set: &str, found: &Found, beside: &str) -> Answer<()> {
-        let other = Server::open(&found.primary.instance, &found.login, Purpose::Ledger).await?.session;
+    async fn exchange(&self, work: &Work, set: &str, found: &ConnectedServers, beside: &str) -> Answer<()> {
+        let other =
+            ServerSession::open(&found.primary.instance, &found.login, Purpose::FencingTable).await?.session;
         let pending = if may_have_standbys(found).await? { PENDING } else { "" };
         let watch = self.record_swap(work, found).await?;
-        let Some(Restoring { act, door }) = Restoring::begin(self, work, found).await? else {
+        let Some(Restoring { act, lockout }) = Restoring::begin(self, work, found).await? else {
             return Ok(());
         };
         let session = act.session();
@@ -236,18 +263,18 @@ impl Postgres {
         ] {
             session.run(&statement).await?;
         }
-        let captured = connect::take_over(session, &self.spec.name, &failed, &door.captured).await?;
+        let captured = connect::take_over(session, &self.spec.name, &failed, &lockout.captured).await?;
         if let Some(watch) = watch {
             session.run(&super::watch::release(&failed)).await?;
             self.begin_watch(&act, watch.covered).await?;
         }
-        act.follow(&self.spec.name, &DoorRow { captured, ..door }).await?;
+        act.follow(&self.spec.name, &LockoutRow { captured, ..lockout }).await?;
         act.finish(work, "restore-database", &format!("{failed} is kept")).await
     }
 }
 
 /// Gives a database another name within an act.
-async fn rename(act: &Session, other: &Session, from: &str, to: &str) -> Answer<()> {
+async fn rename(act: &PostgresSession, other: &PostgresSession, from: &str, to: &str) -> Answer<()> {
     let statement = format!("alter database {} rename to {}", sql::name(from), sql::name(to));
     alone_in(act, other, from, &statement).await
 }
@@ -255,7 +282,12 @@ async fn rename(act: &Session, other: &Session, from: &str, to: &str) -> Answer<
 /// Runs a `statement` that needs the database `from` for itself. PostgreSQL refuses that while anybody is in, but waits five seconds for
 /// them to leave, and lets nobody in from then on. So those that are tolerated are ended by an `other` session while it waits: ended
 /// before, a monitor would be back at once. If that cannot go on, hours of restoring are not given up: PostgreSQL's own limit decides.
-pub(super) async fn alone_in(act: &Session, other: &Session, from: &str, statement: &str) -> Answer<()> {
+pub(super) async fn alone_in(
+    act: &PostgresSession,
+    other: &PostgresSession,
+    from: &str,
+    statement: &str,
+) -> Answer<()> {
     let emptying = async {
         let refusal = loop {
             if let Err(refusal) = turn_out(other, from).await {
@@ -274,7 +306,7 @@ pub(super) async fn alone_in(act: &Session, other: &Session, from: &str, stateme
 
 /// Ends whoever is in a database now. The provider's sessions leave by themselves, and the server waits five seconds for that.
 /// Returns whether anybody was there.
-pub(super) async fn turn_out(session: &Session, database: &str) -> Answer<bool> {
+pub(super) async fn turn_out(session: &PostgresSession, database: &str) -> Answer<bool> {
     let inside = session.inside(database).await?;
     for seen in inside.iter().filter(|seen| seen.kind != crate::shared::managed::PROVIDERS_SESSION) {
         session.end(seen).await?;
@@ -284,7 +316,7 @@ pub(super) async fn turn_out(session: &Session, database: &str) -> Answer<bool> 
 }
 
 /// `NAME_failed_SET`, or with a number behind it when a set was restored before. By then nobody can choose a shorter name.
-async fn failed_name(session: &Session, name: &str, set: &str) -> Answer<String> {
+async fn failed_name(session: &PostgresSession, name: &str, set: &str) -> Answer<String> {
     let base = on_postgres(name, set);
     let mut failed = base.clone();
     let taken = "select count(*)::text from pg_database where datname = $1";

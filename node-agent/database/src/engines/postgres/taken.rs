@@ -6,7 +6,7 @@ use crate::{
     Answer, DatabaseCode,
     lockout::{
         captured::CAPTURED_MAX,
-        ledger::{DoorState, LedgerRows},
+        fencing_table::{FencingRows, LockoutState},
     },
 };
 use lockkeeper_agent::host::Work;
@@ -74,8 +74,8 @@ pub struct Taken {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<bool>,
     /// In place of all the others, where they are too long for the log: their digest. The ledger has them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub in_ledger: Option<String>,
+    #[serde(rename = "in_ledger", default, skip_serializing_if = "Option::is_none")]
+    pub in_fencing_table: Option<String>,
     /// Only in the ledger: what was given while the door was shut, by the upgrade's tool for instance, and taken again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub since: BTreeSet<ConnectGrant>,
@@ -109,12 +109,12 @@ impl Taken {
         if text.len() <= CAPTURED_MAX {
             return Ok(text);
         }
-        Self { in_ledger: Some(digest(&text)), ..Self::default() }.to_text()
+        Self { in_fencing_table: Some(digest(&text)), ..Self::default() }.to_text()
     }
 
     /// The value of which the log keeps the digest, if `self` is such a text and `full` is that value.
     pub fn is_digest_of(&self, full: &Self) -> Answer<bool> {
-        Ok(self.in_ledger.is_some() && full.to_log()? == self.to_text()?)
+        Ok(self.in_fencing_table.is_some() && full.to_log()? == self.to_text()?)
     }
 
     /// Statements that give the privileges on the quoted `database` back, each for a session of its own.
@@ -152,7 +152,7 @@ impl Taken {
         if let Some(logins) = &self.logins {
             words.push(format!("the login of {}", some(logins.iter().map(String::as_str))));
         }
-        if let Some(digest) = &self.in_ledger {
+        if let Some(digest) = &self.in_fencing_table {
             words.push(format!("the privileges saved in the fencing table as {digest}"));
         }
         if words.is_empty() { "nothing".to_owned() } else { words.join(" and ") }
@@ -186,18 +186,18 @@ fn digest(text: &str) -> String {
 }
 
 /// What the group's shut door keeps now; none while it is open.
-pub fn kept(work: &Work, rows: &LedgerRows) -> Answer<Option<Taken>> {
-    let shut = rows.door(&work.cluster).filter(|door| door.state != DoorState::Open);
-    shut.map(|door| Taken::parse(&door.captured)).transpose()
+pub fn kept(work: &Work, rows: &FencingRows) -> Answer<Option<Taken>> {
+    let locked_out = rows.lockout(&work.cluster).filter(|lockout| lockout.state != LockoutState::Open);
+    locked_out.map(|lockout| Taken::parse(&lockout.captured)).transpose()
 }
 
 /// What is to be given back: what the ledger says is taken, of which the step's captured value must be a part. When
 /// nothing is taken, because the door was never shut or an earlier act opened it, the captured value itself.
-pub fn wanted(work: &Work, rows: &LedgerRows) -> Answer<Taken> {
+pub fn wanted(work: &Work, rows: &FencingRows) -> Answer<Taken> {
     let captured = Taken::parse(work.captured.as_deref().unwrap_or_default())?;
-    let Some(door) = rows.door(&work.cluster) else { return Ok(captured) };
-    let mut taken = Taken::parse(&door.captured)?;
-    if door.state == DoorState::Open && door.token != work.token {
+    let Some(lockout) = rows.lockout(&work.cluster) else { return Ok(captured) };
+    let mut taken = Taken::parse(&lockout.captured)?;
+    if lockout.state == LockoutState::Open && lockout.token != work.token {
         // Opened by an earlier act, which wrote down what it gave back.
         return Ok(if captured.is_digest_of(&taken)? { taken } else { captured });
     }

@@ -2,7 +2,7 @@
 //!
 //! The scheduler runs only in the live database, and not during the lockout.
 
-use super::{session::Session, sql};
+use super::{session::PostgresSession, sql};
 use crate::{Answer, backup::dump_of_copy::Make, lockout::sessions::SAMPLE_GAP};
 
 /// Names its version in what a database is made with. A dump can be restored only into that one.
@@ -23,12 +23,12 @@ const FUNCTION: &str = "
     order by n.nspname limit 1";
 
 /// The statement that calls it; none in a database without the extension.
-async fn call(session: &Session, function: &str) -> Answer<Option<String>> {
+async fn call(session: &PostgresSession, function: &str) -> Answer<Option<String>> {
     Ok(session.column(FUNCTION, &[&function]).await?.pop().map(|function| format!("select {function}")))
 }
 
 /// For what the session's database is made with.
-pub(super) async fn noted(session: &Session) -> Answer<Option<(String, String)>> {
+pub(super) async fn noted(session: &PostgresSession) -> Answer<Option<(String, String)>> {
     let version =
         session.column("select extversion from pg_extension where extname = 'timescaledb'", &[]).await?;
     Ok(version.into_iter().next().map(|version| (VERSION.to_owned(), version)))
@@ -41,7 +41,7 @@ pub(super) fn is_in(make: &Make) -> bool {
 
 /// Keeps the scheduler out of a database, also after a restart of the server, or lets it in again.
 pub(super) async fn keep_scheduler_out(
-    server: &Session,
+    server: &PostgresSession,
     make: &Make,
     database: &str,
     out: bool,
@@ -55,7 +55,7 @@ pub(super) async fn keep_scheduler_out(
 
 /// Before a dump is loaded into the session's empty database. The session has not loaded any version of the extension yet, and is of
 /// no use afterwards.
-pub(super) async fn before_restore(session: &Session, make: &Make) -> Answer<()> {
+pub(super) async fn before_restore(session: &PostgresSession, make: &Make) -> Answer<()> {
     let version = make.get(VERSION).map(|version| format!("version {}", sql::literal(version)));
     if let Some((owner, schema)) = super::extensions::owner_and_schema(make, "timescaledb") {
         let create = format!("create extension timescaledb schema {schema} {}", version.unwrap_or_default());
@@ -68,14 +68,14 @@ pub(super) async fn before_restore(session: &Session, make: &Make) -> Answer<()>
 }
 
 /// After it is loaded. The scheduler that this starts waits for the end of the transaction, in which it is stopped again.
-pub(super) async fn after_restore(session: &Session) -> Answer<()> {
+pub(super) async fn after_restore(session: &PostgresSession) -> Answer<()> {
     let calls =
         [call(session, "timescaledb_post_restore").await?, call(session, "stop_background_workers").await?];
     session.run(&Vec::from_iter(calls.into_iter().flatten()).join("; ")).await
 }
 
 /// Stops the scheduler of the session's database, and waits until its jobs are gone and their writes are counted.
-pub(super) async fn stop_jobs(session: &Session) -> Answer<()> {
+pub(super) async fn stop_jobs(session: &PostgresSession) -> Answer<()> {
     const LOOKS: u32 = 50;
     let Some(stop) = call(session, "stop_background_workers").await? else { return Ok(()) };
     session.run(&stop).await?;
@@ -92,7 +92,7 @@ pub(super) async fn stop_jobs(session: &Session) -> Answer<()> {
 }
 
 /// Starts it again.
-pub(super) async fn start_jobs(session: &Session) -> Answer<()> {
+pub(super) async fn start_jobs(session: &PostgresSession) -> Answer<()> {
     match call(session, "restart_background_workers").await? {
         Some(start) => session.run(&start).await,
         None => Ok(()),

@@ -2,11 +2,11 @@
 //! the server reads that at a log-in and nowhere else.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     admit::{join_temporary_group, role_of},
     login_triggers,
-    session::{Instance, Login, Purpose, Session},
-    settings::Settings,
+    session::{Instance, Login, PostgresSession, Purpose},
+    settings::LoginSettings,
     shared, sql,
 };
 use crate::{
@@ -83,12 +83,18 @@ impl Postgres {
         tried
     }
 
-    async fn make(&self, session: &Session, found: &Found, login: &Login) -> Answer<String> {
+    async fn make(
+        &self,
+        session: &PostgresSession,
+        found: &ConnectedServers,
+        login: &Login,
+    ) -> Answer<String> {
         let owner = self.owner(session).await?;
         let path = self.usual_path(found).await?;
         let admin = &found.login.user;
         let settings =
-            Settings::of_application(session, &self.spec, admin, &owner, &path, &BTreeSet::new()).await?;
+            LoginSettings::of_application(session, &self.spec, admin, &owner, &path, &BTreeSet::new())
+                .await?;
         let (role, database) = (sql::name(&login.user), sql::name(&self.spec.name));
         let mark = sql::literal(&format!("{SAYS}{}", now().as_secs()));
         let mut statements = format!(
@@ -126,7 +132,7 @@ impl Postgres {
     }
 
     /// Every instance may be the one that takes writes on that night.
-    async fn enter(&self, found: &Found, login: &Login) -> Answer<String> {
+    async fn enter(&self, found: &ConnectedServers, login: &Login) -> Answer<String> {
         let (mut path, mut but) = (String::new(), String::new());
         for server in std::iter::once(&found.primary).chain(&found.standbys) {
             let begun = Instant::now();
@@ -152,7 +158,7 @@ impl Postgres {
     }
 
     /// Refuses an upgrade's login that could change none of the application's tables; tells of those that it cannot change.
-    async fn may_change(&self, upgrader: &Session) -> Answer<String> {
+    async fn may_change(&self, upgrader: &PostgresSession) -> Answer<String> {
         let rows = upgrader.rows(TABLES, &[]).await?;
         let [Some(own), Some(all), acts_as, others] =
             rows.into_iter().next().and_then(|row| <[_; 4]>::try_from(row).ok()).unwrap_or_default()
@@ -174,7 +180,7 @@ impl Postgres {
     }
 
     /// The server's own reason, and the line that would let new logins in.
-    async fn kept_out(&self, admin: &Session, instance: &Instance, refusal: Refusal) -> Refusal {
+    async fn kept_out(&self, admin: &PostgresSession, instance: &Instance, refusal: Refusal) -> Refusal {
         if refusal.code != DatabaseCode::Admin {
             return refusal;
         }
@@ -189,10 +195,10 @@ impl Postgres {
     }
 
     /// Whether the administrator's login gets into databases that are not there yet: copies lie in some of their own.
-    pub(super) async fn enters_copies(&self, found: &Found) -> Answer<()> {
+    pub(super) async fn enters_copies(&self, found: &ConnectedServers) -> Answer<()> {
         let (instance, login) = (&found.primary.instance, &found.login);
         let copy = format!("lk_check_{}", uuid::Uuid::now_v7().simple());
-        match Session::open(instance, &copy, login, Purpose::Inspect).await {
+        match PostgresSession::open(instance, &copy, login, Purpose::Inspect).await {
             Ok(_) => Ok(()),
             Err(refusal) if refusal.code == DatabaseCode::Admin => Err(DatabaseCode::Admin.refuse(format!(
                 "{}. Copies are separate databases: {}",
@@ -206,7 +212,7 @@ impl Postgres {
 
 /// What lets `user` into `database` from where the session comes. `needs_tls` counts only if the server offers it.
 async fn way_in(
-    session: &Session,
+    session: &PostgresSession,
     instance: &Instance,
     database: &str,
     user: &str,
@@ -232,7 +238,7 @@ const OPEN_TO_ALL: &str = "
                    where d.datname = $1 and a.grantee = 0 and a.privilege_type = 'CONNECT')::text";
 
 /// Drops a trial login, if it was made.
-async fn unmake(session: &Session, database: &str, login: &str) -> Answer<()> {
+async fn unmake(session: &PostgresSession, database: &str, login: &str) -> Answer<()> {
     let Some((_can_login, comment)) = role_of(session, login).await? else { return Ok(()) };
     if !comment.starts_with(SAYS) {
         return Ok(());
@@ -246,7 +252,7 @@ async fn unmake(session: &Session, database: &str, login: &str) -> Answer<()> {
     session.run(&format!("{revoke}drop role {role}")).await
 }
 
-async fn sweep(session: &Session, database: &str) -> Answer<()> {
+async fn sweep(session: &PostgresSession, database: &str) -> Answer<()> {
     for row in session.rows(LEFT, &[]).await? {
         let [Some(login), Some(text)] = row.as_slice() else { continue };
         let made = text.rsplit(' ').next().and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);

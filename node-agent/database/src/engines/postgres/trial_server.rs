@@ -5,9 +5,9 @@
 //! way to log in; those that it has stay as they are.
 
 use super::{
-    Found, Postgres, connect,
-    ledger::Server,
-    session::{Instance, Login, Purpose, Session},
+    ConnectedServers, Postgres, connect,
+    fencing_table::ServerSession,
+    session::{Instance, Login, PostgresSession, Purpose},
     sql,
 };
 use crate::{
@@ -71,7 +71,7 @@ impl Postgres {
     }
 
     /// Refuses a trial server on which the copy would harm production, or fail where the night would not.
-    pub(super) async fn fits(&self, found: &Found, there: &Session) -> Answer<()> {
+    pub(super) async fn fits(&self, found: &ConnectedServers, there: &PostgresSession) -> Answer<()> {
         let live = self.inspector(found).await?;
         match unfit(&live, there).await.map_err(of_trial_server)? {
             Some(why) => {
@@ -83,19 +83,19 @@ impl Postgres {
 }
 
 /// A session on the trial server.
-pub(super) async fn open((instance, login): &(Instance, Login), purpose: Purpose) -> Answer<Session> {
-    Ok(Server::open(instance, login, purpose).await.map_err(of_trial_server)?.session)
+pub(super) async fn open((instance, login): &(Instance, Login), purpose: Purpose) -> Answer<PostgresSession> {
+    Ok(ServerSession::open(instance, login, purpose).await.map_err(of_trial_server)?.session)
 }
 
 /// Says so if the session that a trial has held `there` from its start is gone. What failed meanwhile is no fault of the night's.
-pub(super) async fn lost(there: Option<&Session>) -> Option<Refusal> {
+pub(super) async fn lost(there: Option<&PostgresSession>) -> Option<Refusal> {
     let there = there?;
     let asked = tokio::time::timeout(CONNECT_LIMIT, there.run("select")).await;
     let why = format!("{} was stopped, crashed or cut off during the trial; see its log", there.instance);
     (!matches!(asked, Ok(Ok(())))).then(|| of_trial_server(DatabaseCode::TrialServer.refuse(why)))
 }
 
-async fn unfit(live: &Session, there: &Session) -> Answer<Option<String>> {
+async fn unfit(live: &PostgresSession, there: &PostgresSession) -> Answer<Option<String>> {
     if there.is_in_recovery().await? {
         return Ok(Some("is a standby; name a server that takes writes".to_owned()));
     }
@@ -131,7 +131,7 @@ async fn unfit(live: &Session, there: &Session) -> Answer<Option<String>> {
 }
 
 /// Makes the roles of the `live` server that are not `there`.
-pub(super) async fn stand_in_roles(live: &Session, there: &Session) -> Answer<()> {
+pub(super) async fn stand_in_roles(live: &PostgresSession, there: &PostgresSession) -> Answer<()> {
     let has = connect::roles(there).await.map_err(of_trial_server)?;
     let (mut made, mut statements) = (BTreeSet::new(), Vec::new());
     for row in live.rows(ROLES, &[]).await? {

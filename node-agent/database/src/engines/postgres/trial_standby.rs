@@ -1,8 +1,8 @@
 //! A standby that a trial reads in the place of the live server. Then that one spends no time on the dump, and keeps no old rows for it.
 
 use super::{
-    Found, Postgres, confined,
-    session::{Instance, Purpose, Session},
+    ConnectedServers, Postgres, confined,
+    session::{Instance, PostgresSession, Purpose},
     trial_server::of_trial_server,
 };
 use crate::{Answer, DatabaseCode};
@@ -32,7 +32,7 @@ const HAS_WRITTEN: &str = "select (pg_current_wal_insert_lsn() >= $1::text::pg_l
 
 impl Postgres {
     /// A session in the database on the standby of the cluster file, once that has all that users wrote until now.
-    pub(super) async fn trial_standby(&self, found: &Found) -> Answer<Option<Session>> {
+    pub(super) async fn trial_standby(&self, found: &ConnectedServers) -> Answer<Option<PostgresSession>> {
         let Some(address) = self.spec.trial_server.as_ref().and_then(|server| server.standby.as_ref()) else {
             return Ok(None);
         };
@@ -51,7 +51,7 @@ impl Postgres {
 }
 
 /// Refuses a standby whose rows cannot be compared without running the application's functions as the administrator.
-pub(super) async fn runs_no_code(standby: &Session) -> Answer<()> {
+pub(super) async fn runs_no_code(standby: &PostgresSession) -> Answer<()> {
     let tables = confined::tables_that_run_code(standby).await?.join(", ");
     if tables.is_empty() {
         return Ok(());
@@ -62,10 +62,14 @@ pub(super) async fn runs_no_code(standby: &Session) -> Answer<()> {
     )))
 }
 
-async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Option<String>> {
-    let stranger = format!("does not replicate {}", found.primary.instance);
+async fn unfit(
+    found: &ConnectedServers,
+    live: &PostgresSession,
+    standby: &PostgresSession,
+) -> Answer<Option<String>> {
+    let unrelated = format!("does not replicate {}", found.primary.instance);
     if !standby.is_in_recovery().await? || standby.value(SYSTEM, &[]).await? != found.place.system {
-        return Ok(Some(stranger));
+        return Ok(Some(unrelated));
     }
     if !found.place.has_positions() {
         return Ok(Some(
@@ -84,7 +88,7 @@ async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Optio
     // The standby of a clone has the same system, and a log of its own that has gone further or not as far.
     let replayed = standby.value("select pg_last_wal_replay_lsn()::text", &[]).await?;
     if live.value(HAS_WRITTEN, &[&replayed]).await? != "true" {
-        return Ok(Some(stranger));
+        return Ok(Some(unrelated));
     }
     if standby.value(LETS_READ, &[]).await? != "true" {
         let remedy = "set max_standby_streaming_delay = -1 there, or hot_standby_feedback = on";

@@ -2,7 +2,7 @@
 //! time was true once, and whoever loads rows with triggers switched off may leave some that refer to nothing.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     catalog::{USER_SCHEMA, own},
     confined::{CATALOG, Confined, Reader},
     session::Purpose,
@@ -69,7 +69,7 @@ fn by_function(class: &str, oid: &str) -> String {
 
 impl Postgres {
     /// Refuses a database with such rows, as far as they are found in time: no dump of it can be restored.
-    pub(super) async fn rows_fit(&self, found: &Found) -> Answer<()> {
+    pub(super) async fn rows_fit(&self, found: &ConnectedServers) -> Answer<()> {
         let session = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
         let questions = session.rows(&questions(), &[]).await?;
         if questions.is_empty() {

@@ -4,11 +4,13 @@
 //! only read. Each setting covers for the other: drivers send `BEGIN READ WRITE`, and jobs `SET ROLE`. A superuser's own values are
 //! saved beside ours, so that [`release`] needs nothing but the server.
 
-use super::{Found, Postgres, ledger::Act, session::Session, sql, taken::kept};
+use super::{
+    ConnectedServers, Postgres, fencing_table::FencedTransaction, session::PostgresSession, sql, taken::kept,
+};
 use crate::{
     Answer, DatabaseCode,
-    acts::{Reached, Watch, Watches},
-    lockout::{captured::is_shut, sessions::Sessions},
+    acts::{Reached, SessionWatch, Watches},
+    lockout::{captured::is_locked_out, sessions::Sessions},
     shared::purpose::STATEMENT_LIMIT,
 };
 use async_trait::async_trait;
@@ -70,14 +72,14 @@ pub(crate) fn release(database: &str) -> String {
 }
 
 /// The superusers that are read-only in a database, by default in the session's.
-pub(super) async fn read_only(session: &Session, database: Option<&str>) -> Answer<Vec<String>> {
+pub(super) async fn read_only(session: &PostgresSession, database: Option<&str>) -> Answer<Vec<String>> {
     session.column(READ_ONLY, &[&database]).await
 }
 
 impl Postgres {
     async fn about_logins(
         &self,
-        session: &Session,
+        session: &PostgresSession,
         query: &str,
         logins: &BTreeSet<String>,
     ) -> Answer<Vec<String>> {
@@ -85,7 +87,11 @@ impl Postgres {
     }
 
     /// Those of `logins` whose next session could write.
-    async fn unrestricted(&self, session: &Session, logins: &BTreeSet<String>) -> Answer<BTreeSet<String>> {
+    async fn unrestricted(
+        &self,
+        session: &PostgresSession,
+        logins: &BTreeSet<String>,
+    ) -> Answer<BTreeSet<String>> {
         let read_only = read_only(session, Some(&self.spec.name)).await?;
         let connecting = self.about_logins(session, CONNECTING, logins).await?;
         Ok(connecting.into_iter().filter(|login| !read_only.contains(login)).collect())
@@ -94,11 +100,19 @@ impl Postgres {
 
 #[async_trait]
 impl Watches for Postgres {
-    async fn uncovered(&self, found: &Found, logins: BTreeSet<String>) -> Answer<BTreeSet<String>> {
+    async fn uncovered(
+        &self,
+        found: &ConnectedServers,
+        logins: BTreeSet<String>,
+    ) -> Answer<BTreeSet<String>> {
         Ok(self.about_logins(found.session(), UNCOVERED, &logins).await?.into_iter().collect())
     }
 
-    async fn begin_watch(&self, act: &Act<'_>, logins: BTreeSet<String>) -> Answer<Watch> {
+    async fn begin_watch(
+        &self,
+        act: &FencedTransaction<'_>,
+        logins: BTreeSet<String>,
+    ) -> Answer<SessionWatch> {
         let session = act.session();
         // Values that an abandoned rollout has left must not be saved as the site's.
         session.run(&release(&self.spec.name)).await?;
@@ -106,13 +120,13 @@ impl Watches for Postgres {
         let mut uncovered = self.unrestricted(session, &logins).await?;
         let covered = &logins - &uncovered;
         uncovered.extend(self.about_logins(session, UNCOVERED, &logins).await?);
-        Ok(Watch { covered, uncovered, ..Watch::default() })
+        Ok(SessionWatch { covered, uncovered, ..SessionWatch::default() })
     }
 
-    async fn end_watch(&self, work: &Work, act: &Act<'_>, watch: &Watch) -> Answer<()> {
+    async fn end_watch(&self, work: &Work, act: &FencedTransaction<'_>, watch: &SessionWatch) -> Answer<()> {
         let session = act.session();
         session.run(&release(&self.spec.name)).await?;
-        if is_shut(work, &act.rows) {
+        if is_locked_out(work, &act.rows) {
             let grant = "select format('grant connect on database %I to %I', $1::text, rolname) from pg_roles
                 where rolname = any($2) and not rolsuper";
             session.run_many(&self.about_logins(session, grant, &watch.covered).await?).await?;
@@ -121,7 +135,7 @@ impl Watches for Postgres {
     }
 
     /// A session also reports its last writes to the server's counters when it ends.
-    async fn disconnect(&self, found: &Found, watch: &Watch) -> Answer<()> {
+    async fn disconnect(&self, found: &ConnectedServers, watch: &SessionWatch) -> Answer<()> {
         if watch.covered.is_empty() {
             return Ok(());
         }
@@ -145,12 +159,12 @@ impl Watches for Postgres {
     async fn written_by_covered(
         &self,
         work: &Work,
-        found: &Found,
-        watch: &Watch,
+        found: &ConnectedServers,
+        watch: &SessionWatch,
         _earlier: &str,
     ) -> Answer<OtherWrites> {
         // A migration acts as the database's owner, and can let others in until that is noticed.
-        let granted = kept(work, &found.ledger().await?)?.unwrap_or_default().since;
+        let granted = kept(work, &found.fencing_rows().await?)?.unwrap_or_default().since;
         let unrestricted = self.unrestricted(found.session(), &watch.covered).await?;
         let free = unrestricted.first().or(granted.first().map(|grant| &grant.to));
         Ok(free.map_or(OtherWrites::None, |login| {
@@ -158,7 +172,7 @@ impl Watches for Postgres {
         }))
     }
 
-    async fn overriding(&self, found: &Found, watch: &Watch) -> Answer<Option<String>> {
+    async fn overriding(&self, found: &ConnectedServers, watch: &SessionWatch) -> Answer<Option<String>> {
         let writing = format!("select usename::text {SESSIONS} and backend_xid is not null");
         Ok(self.about_logins(found.session(), &writing, &watch.covered).await?.pop())
     }

@@ -6,7 +6,7 @@
 //!
 //! The server's own functions cannot be wrapped. Only a check constraint can call those that do harm, so such constraints are refused.
 
-use super::{catalog::own, session::Session, sql};
+use super::{catalog::own, session::PostgresSession, sql};
 use crate::{Answer, DatabaseCode, trial::random};
 
 /// Each original moves to a schema of its own, whose comment keeps its definition. The server does that by itself, because a definition need
@@ -110,7 +110,7 @@ fn refusal(callers: &[String]) -> Answer<()> {
 }
 
 /// Refuses the session's database if restoring it would run a function of the server for the application.
-pub(super) async fn no_privileged_calls(session: &Session) -> Answer<()> {
+pub(super) async fn no_privileged_calls(session: &PostgresSession) -> Answer<()> {
     let of_application = format!("{} and {}", own("pg_class", "k.conrelid"), own("pg_type", "k.contypid"));
     let query = CALLERS
         .replace("{privileged}", &privileged())
@@ -120,7 +120,7 @@ pub(super) async fn no_privileged_calls(session: &Session) -> Answer<()> {
 }
 
 /// The same for the `script` of constraints that the session's database does not have yet.
-pub(super) async fn no_privileged_calls_in(session: &Session, script: &str) -> Answer<()> {
+pub(super) async fn no_privileged_calls_in(session: &PostgresSession, script: &str) -> Answer<()> {
     // Every script begins with this.
     let script = script.replacen("SELECT pg_catalog.set_config('search_path', '', false);", "", 1);
     let query = format!("select distinct quote_ident(proname) from ({}) privileged", privileged());
@@ -134,7 +134,7 @@ pub(super) async fn no_privileged_calls_in(session: &Session, script: &str) -> A
 
 /// The wrappers in one copy.
 pub(super) struct Wrappers<'s> {
-    copy: &'s Session,
+    copy: &'s PostgresSession,
     /// Begins the names of the originals' schemas. A dump cannot guess it.
     prefix: String,
     /// Whether the database lacks the wrappers' language otherwise.
@@ -143,7 +143,7 @@ pub(super) struct Wrappers<'s> {
 
 impl<'s> Wrappers<'s> {
     /// For the session's database, which is still empty.
-    pub async fn begin(copy: &'s Session) -> Answer<Self> {
+    pub async fn begin(copy: &'s PostgresSession) -> Answer<Self> {
         copy.without_event_triggers().await?;
         copy.run("set check_function_bodies = off; set client_min_messages = warning").await?;
         Ok(Self { copy, prefix: sql::literal(&format!("lk_original_{}_", random(8))), lends_language: false })

@@ -7,17 +7,17 @@
 //! there the counts prove nothing.
 
 use super::{
-    Found, Postgres,
+    ConnectedServers, Postgres,
     clone::{is_exact, outline, outline_like},
     equal::inside,
     loss::WriteCounters,
-    session::{Purpose, Session},
+    session::{PostgresSession, Purpose},
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::{Change, Writes},
+    acts::{RowChange, Writes},
     adapter::left::{COMPARE_LIMIT, SINCE_BACKUP, UNPROVEN, Written},
-    backup::manifest::Proof,
+    backup::manifest::BackupVerification,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -45,7 +45,7 @@ const EPOCH: &str = "
      from pg_database d where d.datname = current_database())";
 
 /// A query with [`EPOCH`] wherever it says `{epoch}`. Without a timeline every start of the server may be a failover.
-pub(super) fn with_epoch(query: &str, found: &Found) -> String {
+pub(super) fn with_epoch(query: &str, found: &ConnectedServers) -> String {
     let primary = if found.place.has_positions() {
         "substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8)"
     } else {
@@ -55,7 +55,11 @@ pub(super) fn with_epoch(query: &str, found: &Found) -> String {
 }
 
 /// The [`EPOCH`] of another database than the session's; empty where counters prove nothing.
-pub(super) async fn epoch_of(found: &Found, server: &Session, database: &str) -> Answer<String> {
+pub(super) async fn epoch_of(
+    found: &ConnectedServers,
+    server: &PostgresSession,
+    database: &str,
+) -> Answer<String> {
     server.value(&with_epoch("select {epoch}", found).replace("current_database()", "$1"), &[&database]).await
 }
 
@@ -120,7 +124,7 @@ struct Held {
 }
 
 impl Held {
-    async fn read(found: &Found, target: &Session, content: String) -> Answer<Self> {
+    async fn read(found: &ConnectedServers, target: &PostgresSession, content: String) -> Answer<Self> {
         let row = target.rows(&with_epoch(READING, found), &[]).await?.into_iter().next();
         let Some([epoch, begun, stayed, sequences, settings]) = row
             .and_then(|row| <[Option<String>; 5]>::try_from(row).ok())
@@ -161,13 +165,13 @@ impl Held {
 
 #[async_trait]
 impl Writes for Postgres {
-    async fn counter(&self, found: &Found) -> Answer<String> {
+    async fn counter(&self, found: &ConnectedServers) -> Answer<String> {
         let target = self.inspector(found).await?;
         target.value(COUNTER, &[]).await
     }
 
     /// Somebody's temporary table moves the counter, and so does maintenance that gives tables other files.
-    async fn unwritten(&self, found: &Found) -> Answer<String> {
+    async fn unwritten(&self, found: &ConnectedServers) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
         let rows = target.value(&with_epoch(ROWS, found), &[]).await?;
         Ok(format!("{rows} in {}", outline(&target).await?))
@@ -177,20 +181,25 @@ impl Writes for Postgres {
         format!("the backup was taken at write counter {backup}, it is now {now}")
     }
 
-    async fn standing(&self, found: &Found, exempt: &[String]) -> Answer<String> {
+    async fn standing(&self, found: &ConnectedServers, exempt: &[String]) -> Answer<String> {
         Ok(WriteCounters::read(self, found, "", exempt).await?.text())
     }
 
-    async fn rows_since(&self, found: &Found, earlier: &str, exempt: &[String]) -> Answer<Change> {
-        let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(Change::Unknown) };
+    async fn rows_since(
+        &self,
+        found: &ConnectedServers,
+        earlier: &str,
+        exempt: &[String],
+    ) -> Answer<RowChange> {
+        let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(RowChange::Unknown) };
         Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest, exempt).await?))
     }
 
-    async fn uncounted_bytes(&self, found: &Found) -> Answer<Option<u64>> {
+    async fn uncounted_bytes(&self, found: &ConnectedServers) -> Answer<Option<u64>> {
         Ok(self.inspector(found).await?.value(&with_epoch(UNCOUNTED_BYTES, found), &[]).await?.parse().ok())
     }
 
-    async fn table_counters(&self, found: &Found) -> Answer<Vec<(String, String, u64)>> {
+    async fn table_counters(&self, found: &ConnectedServers) -> Answer<Vec<(String, String, u64)>> {
         let rows = self.inspector(found).await?.rows(TABLES, &[]).await?;
         let counter = |row: Vec<Option<String>>| {
             let [id, name, rows] = <[_; 3]>::try_from(row).ok()?;
@@ -199,13 +208,17 @@ impl Writes for Postgres {
         Ok(rows.into_iter().filter_map(counter).collect())
     }
 
-    async fn held(&self, found: &Found, content: &str) -> Answer<String> {
+    async fn held(&self, found: &ConnectedServers, content: &str) -> Answer<String> {
         let target = self.inspector(found).await?;
         Ok(Held::read(found, &target, content.to_owned()).await?.text())
     }
 
     /// Who may enter is the door's business by now. A set that an earlier build put back has no other proof.
-    async fn holds(&self, found: &Found, proof: &Proof) -> Answer<(String, String, String)> {
+    async fn holds(
+        &self,
+        found: &ConnectedServers,
+        proof: &BackupVerification,
+    ) -> Answer<(String, String, String)> {
         if proof.reprinted.is_empty() {
             let held =
                 self.held(found, &found.primary.session, &self.spec.name, None, &proof.content).await?;
@@ -221,7 +234,7 @@ impl Writes for Postgres {
         Ok((within, proven.clone(), whole))
     }
 
-    async fn written(&self, work: &Work, found: &Found, held: Option<&str>) -> Answer<Written> {
+    async fn written(&self, work: &Work, found: &ConnectedServers, held: Option<&str>) -> Answer<Written> {
         let held = match held.and_then(Held::parse) {
             Some(held) => held,
             // Its holder was never let in, or by an earlier build.

@@ -3,12 +3,12 @@
 use super::{
     Sqlite,
     content::{self, Content},
-    ledger,
+    fencing_table,
 };
 use crate::{
     Answer, DatabaseCode,
     backup::{
-        manifest::{FORMAT, Manifest, Proof, WriteMark},
+        manifest::{BackupVerification, FORMAT, Manifest, WriteMark},
         set::{BackupSet, Draft, set_aside},
         space,
     },
@@ -33,7 +33,7 @@ impl Sqlite {
         let directory = self.set_directory(action)?;
         let (live, good) = self
             .on_files(work, move |this, work| {
-                let rows = ledger::look(&this.place)?;
+                let rows = fencing_table::look(&this.place)?;
                 rows.nobody_else(&work.cluster)?;
                 let live = this.place.file(&this.live(&rows)?);
                 let set = BackupSet::whole(&directory).ok().flatten();
@@ -113,7 +113,7 @@ impl Sqlite {
             if let Some(proof) = this.own_proof(work, &set)? {
                 return Ok(Precheck::AlreadyDone(this.proof_done(&set, &proof)));
             }
-            ledger::look(&this.place)?.nobody_else(&work.cluster)?;
+            fencing_table::look(&this.place)?.nobody_else(&work.cluster)?;
             Ok(Precheck::Ready { captured: String::new() })
         })
         .await
@@ -139,7 +139,7 @@ impl Sqlite {
             });
             content::remove_database(&file)?;
             let live = compared?;
-            set.keep_proof(&Proof {
+            set.keep_proof(&BackupVerification {
                 format: FORMAT,
                 manifest: set.digest.clone(),
                 rollout: work.rollout,
@@ -178,7 +178,7 @@ impl Sqlite {
         set.verify()?;
         let file = self.place.file(new_name);
         if file.exists() {
-            return Err(DatabaseCode::DoorFiles.refuse(format!("{} exists already", file.display())));
+            return Err(DatabaseCode::LockoutFiles.refuse(format!("{} exists already", file.display())));
         }
         let restored = content::place(&set.directory.join(COPY), &file).and_then(|()| content::whole(&file));
         if restored.is_err() {
@@ -187,7 +187,7 @@ impl Sqlite {
         restored
     }
 
-    fn own_proof(&self, work: &Work, set: &BackupSet) -> Answer<Option<Proof>> {
+    fn own_proof(&self, work: &Work, set: &BackupSet) -> Answer<Option<BackupVerification>> {
         Ok(set.proof()?.filter(|proof| proof.token == work.token && proof.rollout == work.rollout))
     }
 
@@ -228,7 +228,7 @@ impl Sqlite {
         )
     }
 
-    fn proof_done(&self, set: &BackupSet, proof: &Proof) -> Done {
+    fn proof_done(&self, set: &BackupSet, proof: &BackupVerification) -> Done {
         evidence::done_with(
             format!("backup {} verified {}: {}", set.manifest.set, proof.proven_at, proof.evidence),
             self.outputs(set),

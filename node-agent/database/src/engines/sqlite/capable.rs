@@ -23,7 +23,7 @@ impl Sqlite {
 
     fn make_file(&self) -> Answer<String> {
         let unusable = |path: &Path, error: std::io::Error| {
-            DatabaseCode::DoorFiles.refuse(format!("{}: {error}", path.display()))
+            DatabaseCode::LockoutFiles.refuse(format!("{}: {error}", path.display()))
         };
         let file = self.place.file(&format!("check-{}", uuid::Uuid::now_v7().simple()));
         let made = fs::File::create_new(&file)
@@ -40,7 +40,7 @@ impl Sqlite {
     fn room(&self) -> Answer<String> {
         let live = self.live_path()?;
         let bytes = fs::metadata(&live)
-            .map_err(|error| DatabaseCode::DoorFiles.refuse(format!("{}: {error}", live.display())))?
+            .map_err(|error| DatabaseCode::LockoutFiles.refuse(format!("{}: {error}", live.display())))?
             .len();
         // A grant and a restore each copy the file beside it; the set goes elsewhere.
         space::enough(&self.place.directory, bytes.saturating_mul(2))?;

@@ -79,7 +79,7 @@ pub fn copy(from: &Path, to: &Path) -> Answer<()> {
         .pragma_query_value(None, "journal_mode", |row| row.get(0))
         .map_err(|e| failed("inspect", from, &e))?;
     let name = part.to_str().ok_or_else(|| {
-        DatabaseCode::DoorFiles.refuse(format!("{} is not a valid file name for SQLite", part.display()))
+        DatabaseCode::LockoutFiles.refuse(format!("{} is not a valid file name for SQLite", part.display()))
     })?;
     connection.execute("vacuum into ?1", [name]).map_err(|e| failed("copy", from, &e))?;
     drop(connection);

@@ -3,7 +3,7 @@
 use super::{Sqlite, content, openers};
 use crate::{
     Answer,
-    shared::foreign::{self, Around, NAMES, ROWS, Row, Table},
+    shared::foreign::{self, Around, NAMES, NamedRow, ROWS, ToolTable},
 };
 use lockkeeper_core::observe::ForeignLocks;
 use rusqlite::{Connection, types::ValueRef};
@@ -38,8 +38,8 @@ impl Sqlite {
     }
 }
 
-fn session(opener: openers::Opener) -> foreign::Session {
-    foreign::Session {
+fn session(opener: openers::Opener) -> foreign::ForeignSession {
+    foreign::ForeignSession {
         id: opener.pid.to_string(),
         address: "local".to_owned(),
         port: None,
@@ -59,17 +59,17 @@ fn named(connection: &Connection) -> rusqlite::Result<Vec<String>> {
     Ok(names.into_iter().filter(|name| NAMES.contains(&name.to_lowercase().as_str())).collect())
 }
 
-fn table(connection: &Connection, name: &str) -> rusqlite::Result<Table> {
+fn table(connection: &Connection, name: &str) -> rusqlite::Result<ToolTable> {
     let mut statement =
         connection.prepare(&format!("select * from \"{}\" limit {ROWS}", name.replace('"', "\"\"")))?;
     let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
-    let mut table = Table { name: name.to_owned(), columns: columns.clone(), ..Table::default() };
+    let mut table = ToolTable { name: name.to_owned(), columns: columns.clone(), ..ToolTable::default() };
     if !foreign::reads_rows(name) {
         return Ok(table);
     }
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {
-        let mut read = Row::new();
+        let mut read = NamedRow::new();
         for (at, column) in columns.iter().enumerate() {
             read.insert(column.clone(), value(row.get_ref(at)?));
         }

@@ -2,13 +2,13 @@
 
 use super::{
     Sqlite, content,
+    fencing_table::{self, FencedWrite},
     late::Written,
-    ledger::{self, Act},
 };
 use crate::{
     Answer, DatabaseCode,
-    adapter::step::other_holder,
-    lockout::ledger::{ActStatus, DoorRow, GrantRow, GrantState, LedgerRows},
+    adapter::step::other_migrating_node,
+    lockout::fencing_table::{ActStatus, FencingRows, GrantRow, GrantState, LockoutRow},
     shared::evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
@@ -17,8 +17,8 @@ use lockkeeper_core::plan::StepValue;
 impl Sqlite {
     pub(super) async fn admit_precheck(&self, work: &Work) -> Answer<Precheck> {
         self.on_files(work, |this, work| {
-            other_holder(&this.name, work)?;
-            let rows = ledger::look(&this.place)?;
+            other_migrating_node(&this.name, work)?;
+            let rows = fencing_table::look(&this.place)?;
             if rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                 return Ok(Precheck::AlreadyDone(this.admit_proof(work, &rows)?));
             }
@@ -29,40 +29,40 @@ impl Sqlite {
 
     pub(super) async fn admit_perform(&self, work: &Work) -> Answer<()> {
         self.on_files(work, |this, work| {
-            let holder = other_holder(&this.name, work)?;
+            let migrating_node = other_migrating_node(&this.name, work)?;
             let granted = this.place.granted(work.token);
             // Who opens first is written first, so that a crash in the copying is seen as an opening grant.
-            let live = ledger::act(&this.place, |act| {
+            let live = fencing_table::act(&this.place, |act| {
                 if act.rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(None);
                 }
-                let door = this.door(work, &act.rows)?;
+                let lockout = this.lockout(work, &act.rows)?;
                 act.put_grant(&GrantRow {
                     group: work.cluster.clone(),
                     token: work.token,
                     rollout: work.rollout,
-                    member: holder.clone(),
+                    member: migrating_node.clone(),
                     state: GrantState::Opening,
                     timeline: 0,
                     file: granted.clone(),
                 })?;
-                Ok(Some(door.live))
+                Ok(Some(lockout.live))
             })?;
             let Some(live) = live else { return Ok(()) };
             let mark = this.copy_live(&live, &granted)?;
-            ledger::act(&this.place, |act| {
+            fencing_table::act(&this.place, |act| {
                 if act.rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
-                let door = this.door(work, &act.rows)?;
-                this.replace_live(act, &door, &granted, mark)?;
+                let lockout = this.lockout(work, &act.rows)?;
+                this.replace_live(act, &lockout, &granted, mark)?;
                 let row = act.rows.grant(&work.cluster, work.token).cloned().ok_or_else(|| {
                     DatabaseCode::StaleToken.refuse(
                         "the migration attempt disappeared from the fencing table while its file was created",
                     )
                 })?;
                 act.put_grant(&GrantRow { state: GrantState::Open, ..row })?;
-                act.audit(work, "admit-holder", &format!("{holder} is given {granted}"))
+                act.audit(work, "admit-holder", &format!("{migrating_node} is given {granted}"))
             })
         })
         .await
@@ -70,7 +70,7 @@ impl Sqlite {
 
     pub(super) async fn admit_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         self.on_files(work, |this, work| {
-            let rows = ledger::look(&this.place)?;
+            let rows = fencing_table::look(&this.place)?;
             if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
                 return Ok(Postcheck::NotYet(
                     "the fencing table does not show the migration attempt as open".to_owned(),
@@ -81,18 +81,18 @@ impl Sqlite {
         .await
     }
 
-    fn admit_proof(&self, work: &Work, rows: &LedgerRows) -> Answer<Done> {
+    fn admit_proof(&self, work: &Work, rows: &FencingRows) -> Answer<Done> {
         let granted = self.place.granted(work.token);
         let path = self.place.file(&granted);
-        let live = self.door(work, rows)?.live;
+        let live = self.lockout(work, rows)?.live;
         if live != granted || !path.exists() {
-            return Err(DatabaseCode::DoorFiles.refuse(format!(
+            return Err(DatabaseCode::LockoutFiles.refuse(format!(
                 "migration attempt {} was given {granted}, but {live} is live",
                 work.token
             )));
         }
         if let Some(linked) = self.place.linked()? {
-            return Err(DatabaseCode::DoorLeaks.refuse(format!("current exists and points to {linked}")));
+            return Err(DatabaseCode::LockoutLeaks.refuse(format!("current exists and points to {linked}")));
         }
         Ok(evidence::done_with(
             format!(
@@ -105,7 +105,7 @@ impl Sqlite {
     }
 
     pub(super) async fn close_precheck(&self, work: &Work) -> Answer<Precheck> {
-        let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
+        let rows = self.on_files(work, |this, _work| fencing_table::look(&this.place)).await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
             let done = self.close_proof(work, &rows).await?;
             return Ok(Precheck::AlreadyDone(self.left(work, done).await));
@@ -127,13 +127,13 @@ impl Sqlite {
                 let after = this.place.after(work.token);
                 fresh = Some((this.copy_live(&live, &after)?, after));
             }
-            ledger::act(&this.place, |act| {
+            fencing_table::act(&this.place, |act| {
                 if act.rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
                 if let Some((mark, after)) = fresh {
-                    let door = this.door(work, &act.rows)?;
-                    this.replace_live(act, &door, &after, mark)?;
+                    let lockout = this.lockout(work, &act.rows)?;
+                    this.replace_live(act, &lockout, &after, mark)?;
                 }
                 act.put_grant(&act.rows.grant_in(work, GrantState::Closed, 0))?;
                 act.audit(work, "grant-closed", &told)
@@ -144,7 +144,7 @@ impl Sqlite {
 
     /// Writes that the grant is closing. Answers the live file, or nothing when no file was ever given.
     fn note_closing(&self, work: &Work) -> Answer<Option<String>> {
-        ledger::act(&self.place, |act| {
+        fencing_table::act(&self.place, |act| {
             if act.rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
                 return Ok(None);
             }
@@ -153,18 +153,17 @@ impl Sqlite {
                 act.audit(work, "grant-closed", "it was never opened")?;
                 return Ok(None);
             };
-            let door = self.door(work, &act.rows)?;
+            let lockout = self.lockout(work, &act.rows)?;
             // A crash may have fenced the live file without having said what took its place.
             let successors = [self.place.after(work.token), grant.file.clone()];
-            let live = if self.place.file(&door.live).exists() {
-                door.live
+            let live = if self.place.file(&lockout.live).exists() {
+                lockout.live
             } else {
                 let Some(live) = successors.into_iter().find(|name| self.place.file(name).exists()) else {
-                    return Err(
-                        DatabaseCode::DoorFiles.refuse(format!("the live file {} is missing", door.live))
-                    );
+                    return Err(DatabaseCode::LockoutFiles
+                        .refuse(format!("the live file {} is missing", lockout.live)));
                 };
-                self.replace_live(act, &door, &live, None)?;
+                self.replace_live(act, &lockout, &live, None)?;
                 live
             };
             act.put_grant(&GrantRow { state: GrantState::Closing, ..grant.clone() })?;
@@ -174,7 +173,7 @@ impl Sqlite {
     }
 
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
-        let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
+        let rows = self.on_files(work, |this, _work| fencing_table::look(&this.place)).await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet(
                 "the fencing table does not show the migration attempt as closed".to_owned(),
@@ -184,7 +183,7 @@ impl Sqlite {
         Ok(Postcheck::Proven(self.left(work, done).await))
     }
 
-    async fn close_proof(&self, work: &Work, rows: &LedgerRows) -> Answer<Done> {
+    async fn close_proof(&self, work: &Work, rows: &FencingRows) -> Answer<Done> {
         let live = self.live(rows)?;
         let quiet = self.prove_quiet(&self.place.file(&live), DatabaseCode::SessionsRemain).await?;
         let diverted = self.on_files(work, |this, _work| this.diverted_told()).await?;
@@ -210,27 +209,27 @@ impl Sqlite {
     /// Fences the live file and makes `to` the live one.
     pub(super) fn replace_live(
         &self,
-        act: &Act<'_>,
-        door: &DoorRow,
+        act: &FencedWrite<'_>,
+        lockout: &LockoutRow,
         to: &str,
         mark: Option<Written>,
     ) -> Answer<()> {
         if !self.place.file(to).exists() {
-            return Err(DatabaseCode::DoorFiles.refuse(format!("{to} vanished before it became live")));
+            return Err(DatabaseCode::LockoutFiles.refuse(format!("{to} vanished before it became live")));
         }
-        let fenced = self.place.fence(&door.live)?;
+        let fenced = self.place.fence(&lockout.live)?;
         // Without a mark an earlier life fenced it and crashed; then everything is counted from now on.
         let mark = match mark {
             Some(mark) => mark,
             None => Written::read(&self.place.file(&fenced))?,
         };
         act.put_fenced(&fenced, &mark.to_string())?;
-        act.put_door(&DoorRow { live: to.to_owned(), ..door.clone() })
+        act.put_lockout(&LockoutRow { live: to.to_owned(), ..lockout.clone() })
     }
 
-    pub(super) fn door(&self, work: &Work, rows: &LedgerRows) -> Answer<DoorRow> {
-        rows.door(&work.cluster)
+    pub(super) fn lockout(&self, work: &Work, rows: &FencingRows) -> Answer<LockoutRow> {
+        rows.lockout(&work.cluster)
             .cloned()
-            .ok_or_else(|| DatabaseCode::DoorNotShut.refuse("this group never locked out the database"))
+            .ok_or_else(|| DatabaseCode::NotLockedOut.refuse("this group never locked out the database"))
     }
 }

@@ -36,7 +36,8 @@ impl FromStr for Written {
                 Ok(Self { salt, commits, changes })
             }
             _unreadable => {
-                Err(DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid mark {text:?}")))
+                Err(DatabaseCode::FencingTable
+                    .refuse(format!("the fencing table has the invalid mark {text:?}")))
             }
         }
     }

@@ -6,11 +6,11 @@
 mod backup;
 mod capable;
 mod content;
-mod door;
+mod fencing_table;
 mod foreign;
 mod grant;
 mod late;
-mod ledger;
+mod lockout;
 mod openers;
 mod place;
 mod restore;
@@ -20,7 +20,7 @@ mod writes;
 use crate::{
     Answer, BeforeStart, DatabaseAdapter, DatabaseCode, Means,
     adapter::step::Step,
-    lockout::ledger::{DoorState, LedgerRows},
+    lockout::fencing_table::{FencingRows, LockoutState},
     shared::evidence,
 };
 use async_trait::async_trait;
@@ -32,7 +32,7 @@ use lockkeeper_core::{
     plan::StepValue,
 };
 use openers::{Look, Opener};
-use place::Place;
+use place::DatabaseDir;
 use secrecy::SecretString;
 use std::{
     collections::BTreeMap,
@@ -56,14 +56,14 @@ const NO_VERIFIER: &str = "path-per-epoch";
 pub struct Sqlite {
     name: DatabaseName,
     spec: DatabaseSpec,
-    place: Place,
+    place: DatabaseDir,
 }
 
 impl Sqlite {
     /// An adapter for the database called `name` in the cluster file.
     pub fn new(name: DatabaseName, spec: DatabaseSpec, _means: &Means) -> Self {
         let directory = PathBuf::from(spec.instances.first().map(String::as_str).unwrap_or_default());
-        let place = Place { directory, stem: spec.name.clone() };
+        let place = DatabaseDir { directory, stem: spec.name.clone() };
         Self { name, spec, place }
     }
 
@@ -74,7 +74,7 @@ impl Sqlite {
 
     fn diverted(&self) -> Answer<BTreeMap<String, u64>> {
         let mut counted = BTreeMap::new();
-        for (file, mark) in ledger::fenced(&self.place)? {
+        for (file, mark) in fencing_table::fenced(&self.place)? {
             let now = late::Written::read(&self.place.file(&file))?;
             counted.insert(file, now.since(&mark.parse()?));
         }
@@ -94,13 +94,13 @@ impl Sqlite {
 
     /// The live file: what the link says, or while there is none what the ledger says of any group that keeps the
     /// door shut.
-    fn live(&self, rows: &LedgerRows) -> Answer<String> {
+    fn live(&self, rows: &FencingRows) -> Answer<String> {
         if let Some(linked) = self.place.linked()? {
             return Ok(linked);
         }
-        match rows.doors.iter().find(|door| door.state != DoorState::Open) {
-            Some(door) => Ok(door.live.clone()),
-            None => Err(DatabaseCode::DoorFiles.refuse(format!(
+        match rows.lockouts.iter().find(|lockout| lockout.state != LockoutState::Open) {
+            Some(lockout) => Ok(lockout.live.clone()),
+            None => Err(DatabaseCode::LockoutFiles.refuse(format!(
                 "{} does not exist, and the fencing table shows no lockout that removed it",
                 self.place.link().display()
             ))),
@@ -108,7 +108,7 @@ impl Sqlite {
     }
 
     fn live_path(&self) -> Answer<PathBuf> {
-        let rows = ledger::look(&self.place)?;
+        let rows = fencing_table::look(&self.place)?;
         Ok(self.place.file(&self.live(&rows)?))
     }
 
@@ -173,7 +173,7 @@ impl Sqlite {
         Ok(done)
     }
 
-    fn minted(&self) -> Done {
+    fn login_created(&self) -> Done {
         evidence::done_with(
             "SQLite needs no temporary login; the migrating node is given a path",
             [(StepValue::Verifier.of(&self.name), NO_VERIFIER.to_owned())],
@@ -186,24 +186,24 @@ impl Sqlite {
             Step::ProveNoWriters => Ok(Precheck::AlreadyDone(self.no_writers(work).await?)),
             Step::Backup(action) => self.backup_precheck(work, action).await,
             Step::ProveBackup(action) => self.prove_precheck(work, action).await,
-            Step::ShutDoor => self.shut_precheck(work).await,
-            Step::MintCredential => Ok(Precheck::AlreadyDone(self.minted())),
-            Step::AdmitHolder => self.admit_precheck(work).await,
+            Step::LockOut => self.lockout_precheck(work).await,
+            Step::CreateLogin => Ok(Precheck::AlreadyDone(self.login_created())),
+            Step::AdmitMigration => self.admit_precheck(work).await,
             Step::CloseGrant => self.close_precheck(work).await,
-            Step::OpenDoor => self.open_precheck(work).await,
+            Step::Unlock => self.open_precheck(work).await,
             Step::RestoreDatabase(action) => self.swap_precheck(work, action).await,
         }
     }
 
     async fn act(&self, work: &Work) -> Answer<()> {
         match Step::of(&work.action)? {
-            Step::ProveNoWriters | Step::MintCredential => Ok(()),
+            Step::ProveNoWriters | Step::CreateLogin => Ok(()),
             Step::Backup(action) => self.backup_perform(work, action).await,
             Step::ProveBackup(action) => self.prove_perform(work, action).await,
-            Step::ShutDoor => self.shut_perform(work).await,
-            Step::AdmitHolder => self.admit_perform(work).await,
+            Step::LockOut => self.lockout_perform(work).await,
+            Step::AdmitMigration => self.admit_perform(work).await,
             Step::CloseGrant => self.close_perform(work).await,
-            Step::OpenDoor => self.open_perform(work).await,
+            Step::Unlock => self.open_perform(work).await,
             Step::RestoreDatabase(action) => self.swap_perform(work, action).await,
         }
     }
@@ -213,11 +213,11 @@ impl Sqlite {
             Step::ProveNoWriters => Ok(Postcheck::Proven(self.no_writers(work).await?)),
             Step::Backup(action) => self.backup_postcheck(work, action).await,
             Step::ProveBackup(action) => self.prove_postcheck(work, action).await,
-            Step::ShutDoor => self.shut_postcheck(work).await,
-            Step::MintCredential => Ok(Postcheck::Proven(self.minted())),
-            Step::AdmitHolder => self.admit_postcheck(work).await,
+            Step::LockOut => self.lockout_postcheck(work).await,
+            Step::CreateLogin => Ok(Postcheck::Proven(self.login_created())),
+            Step::AdmitMigration => self.admit_postcheck(work).await,
             Step::CloseGrant => self.close_postcheck(work).await,
-            Step::OpenDoor => self.open_postcheck(work).await,
+            Step::Unlock => self.open_postcheck(work).await,
             Step::RestoreDatabase(action) => self.swap_postcheck(work, action).await,
         }
     }
@@ -262,7 +262,7 @@ impl DatabaseAdapter for Sqlite {
         self.look_after(work).await.unwrap_or_else(crate::Refusal::into_postcheck)
     }
 
-    async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
+    async fn migration_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
         let path = self.place.file(&self.place.granted(work.token)).to_string_lossy().into_owned();
         Ok(BTreeMap::from([(StepValue::Path.of(&self.name), SecretString::from(path))]))
     }
@@ -300,7 +300,9 @@ impl DatabaseAdapter for Sqlite {
 
     async fn look_group(&self, work: &Work) -> Answer<()> {
         self.on_files(work, |this, work| {
-            ledger::look(&this.place)?.may_act(&work.cluster, &this.name, &work.marks, work.token).map(drop)
+            fencing_table::look(&this.place)?
+                .may_act(&work.cluster, &this.name, &work.marks, work.token)
+                .map(drop)
         })
         .await
     }
@@ -310,7 +312,7 @@ impl DatabaseAdapter for Sqlite {
             return self.look_group(work).await;
         }
         self.on_files(work, |this, work| {
-            ledger::act(&this.place, |act| {
+            fencing_table::act(&this.place, |act| {
                 match act.rows.may_act(&work.cluster, &this.name, &work.marks, work.token)? {
                     Some(mark) => act.put_mark(work, mark),
                     None => Ok(()),
@@ -323,7 +325,7 @@ impl DatabaseAdapter for Sqlite {
     async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure> {
         let (this, schema) = (self.clone(), schema.to_owned());
         let look = crate::shared::blocking(move || {
-            let rows = ledger::look(&this.place)?;
+            let rows = fencing_table::look(&this.place)?;
             let file = this.place.file(&this.live(&rows)?);
             let busy = rows.busy();
             // In the middle of an upgrade the schema may not be readable, and does not matter.

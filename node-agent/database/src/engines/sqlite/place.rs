@@ -20,21 +20,21 @@ const LINK: &str = "current";
 
 /// The directory of one database.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct DatabaseDir {
     /// Where everything is.
     pub directory: PathBuf,
     /// First part of every file's name.
     pub stem: String,
 }
 
-impl Place {
+impl DatabaseDir {
     /// The link members open.
     pub fn link(&self) -> PathBuf {
         self.directory.join(LINK)
     }
 
     /// The ledger's own database.
-    pub fn ledger(&self) -> PathBuf {
+    pub fn fencing_file(&self) -> PathBuf {
         self.directory.join("ledger.db")
     }
 
@@ -72,7 +72,7 @@ impl Place {
             Ok(target) => target,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                return Err(DatabaseCode::DoorFiles.refuse(format!(
+                return Err(DatabaseCode::LockoutFiles.refuse(format!(
                     "{} is not a link; members must open the database by a link",
                     link.display()
                 )));
@@ -84,7 +84,7 @@ impl Place {
             target.parent().is_none_or(|parent| parent.as_os_str().is_empty() || parent == self.directory);
         match name {
             Some(name) if here => Ok(Some(name)),
-            Some(_) | None => Err(DatabaseCode::DoorFiles.refuse(format!(
+            Some(_) | None => Err(DatabaseCode::LockoutFiles.refuse(format!(
                 "{} points to {}, which is not a file of this directory",
                 link.display(),
                 target.display()
@@ -134,5 +134,5 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// The refusal for a file of the door that cannot be worked.
 pub fn unfit(act: &str, path: &Path, error: &io::Error) -> Refusal {
-    DatabaseCode::DoorFiles.refuse(format!("cannot {act} {}: {error}", path.display()))
+    DatabaseCode::LockoutFiles.refuse(format!("cannot {act} {}: {error}", path.display()))
 }

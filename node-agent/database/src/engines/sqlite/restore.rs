@@ -4,14 +4,14 @@
 use super::{
     Sqlite,
     content::{self, Content},
+    fencing_table,
     late::Written,
-    ledger,
 };
 use crate::{
     Answer, DatabaseCode,
-    adapter::left::judged,
+    adapter::left::with_schema_version,
     backup::set::BackupSet,
-    lockout::ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
+    lockout::fencing_table::{ActStatus, FencingRows, LockoutRow, LockoutState},
     shared::evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
@@ -31,21 +31,21 @@ impl Sqlite {
     async fn restored(&self, work: &Work, directory: PathBuf) -> Answer<Option<Done>> {
         let proof = self.on_files(work, move |this, work| {
             let set = this.proven_set(work, &directory)?;
-            let rows = ledger::look(&this.place)?;
+            let rows = fencing_table::look(&this.place)?;
             if rows.may_restore(&work.cluster, work.token)? == ActStatus::New {
                 return Ok(None);
             }
             this.swap_proof(&rows, &set).map(Some)
         });
         Ok(match proof.await? {
-            Some(done) => Some(judged(self, &self.name, work, done).await),
+            Some(done) => Some(with_schema_version(self, &self.name, work, done).await),
             None => None,
         })
     }
 
     pub(super) async fn swap_perform(&self, work: &Work, action: &DatabaseAction) -> Answer<()> {
         let directory = self.set_directory(action)?;
-        let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
+        let rows = self.on_files(work, |this, _work| fencing_table::look(&this.place)).await?;
         if rows.may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
@@ -56,28 +56,28 @@ impl Sqlite {
         self.on_files(work, move |this, work| {
             let set = this.proven_set(work, &directory)?;
             let restored = this.place.restored(work.token);
-            let live = this.live(&ledger::look(&this.place)?)?;
+            let live = this.live(&fencing_table::look(&this.place)?)?;
             // An earlier life may have fenced the live file and crashed; then what it restored is kept and read again.
             if this.place.file(&live).exists() {
                 content::remove_database(&this.place.file(&restored))?;
                 this.restore_as(&directory, &restored)?;
             }
             this.same(&restored, &set)?;
-            ledger::act(&this.place, |act| {
+            fencing_table::act(&this.place, |act| {
                 if act.rows.may_restore(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
-                let door = this.door(work, &act.rows)?;
-                let original = this.place.file(&door.live);
+                let lockout = this.lockout(work, &act.rows)?;
+                let original = this.place.file(&lockout.live);
                 let mark = if original.exists() {
                     content::settle(&original)?;
                     Some(Written::read(&original)?)
                 } else {
                     None
                 };
-                let door = DoorRow { token: work.token, state: DoorState::Shut, ..door };
-                this.replace_live(act, &door, &restored, mark)?;
-                act.audit(work, "restore-database", &format!("{restored} is live, {} is kept", door.live))
+                let lockout = LockoutRow { token: work.token, state: LockoutState::Locked, ..lockout };
+                this.replace_live(act, &lockout, &restored, mark)?;
+                act.audit(work, "restore-database", &format!("{restored} is live, {} is kept", lockout.live))
             })
         })
         .await
@@ -91,14 +91,14 @@ impl Sqlite {
         })
     }
 
-    fn swap_proof(&self, rows: &LedgerRows, set: &BackupSet) -> Answer<Done> {
+    fn swap_proof(&self, rows: &FencingRows, set: &BackupSet) -> Answer<Done> {
         if let Some(linked) = self.place.linked()? {
-            return Err(DatabaseCode::DoorLeaks
+            return Err(DatabaseCode::LockoutLeaks
                 .refuse(format!("{} exists again and points to {linked}", self.place.link().display())));
         }
         let live = self.live(rows)?;
         self.same(&live, set)?;
-        let kept: Vec<String> = ledger::fenced(&self.place)?.into_keys().collect();
+        let kept: Vec<String> = fencing_table::fenced(&self.place)?.into_keys().collect();
         Ok(evidence::done(format!(
             "{live} is backup {} of {}, content {}; kept: {}{}",
             set.manifest.set,

@@ -1,10 +1,10 @@
 //! The self-test for SQLite, in a scratch directory inside the database's own: links and locks depend on the file system.
 
-use super::{Sqlite, place::Place};
+use super::{Sqlite, place::DatabaseDir};
 use crate::{
     DatabaseCode, Means,
     self_test::{
-        Directory, Names, Outcome, Recorder, check,
+        CheckOutcome, Directory, Recorder, ScratchNames, check,
         steps::{INSTALL, MIGRATE, Steps, WRITE},
         unexpected,
     },
@@ -22,7 +22,7 @@ fn execute(file: &Path, statements: &[&str]) -> Result<(), Failure> {
         .map_err(|error| DatabaseCode::Statement.refuse(error.to_string()).into())
 }
 
-fn create(place: &Place) -> Result<(), Failure> {
+fn create(place: &DatabaseDir) -> Result<(), Failure> {
     let name = format!("{}.db", place.stem);
     let file = place.file(&name);
     std::fs::File::create_new(&file).map_err(|error| super::place::unfit("create", &file, &error))?;
@@ -33,7 +33,7 @@ fn create(place: &Place) -> Result<(), Failure> {
 pub(crate) async fn run(
     mut spec: DatabaseSpec,
     means: &Means,
-    names: &Names,
+    names: &ScratchNames,
     backups: Directory,
     recorder: &mut Recorder<'_>,
 ) {
@@ -48,7 +48,11 @@ pub(crate) async fn run(
         Ok(format!("{} was created beside the database", names.database()))
     };
     recorder.check(check::SCRATCH, &[], scratch).await;
-    recorder.skip(check::END_SESSION, Outcome::NotApplicable, "SQLite has no sessions that could be ended");
+    recorder.skip(
+        check::END_SESSION,
+        CheckOutcome::NotApplicable,
+        "SQLite has no sessions that could be ended",
+    );
     let lock_out = async {
         steps.lock_out().await?;
         match execute(&link, &[WRITE]) {

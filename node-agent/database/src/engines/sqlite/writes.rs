@@ -1,10 +1,10 @@
 //! Whether a file still holds what its set holds. SQLite counts commits, also those that changed nothing, so the content is compared.
 
-use super::{Sqlite, content::Content, ledger};
+use super::{Sqlite, content::Content, fencing_table};
 use crate::{
     Answer, DatabaseAdapter,
     adapter::left::{UNMARKED, Written, left, schema_query},
-    lockout::captured::is_shut,
+    lockout::captured::is_locked_out,
 };
 use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::plan::StepValue;
@@ -15,13 +15,15 @@ const BASELINE: &str = "write-record";
 impl Sqlite {
     /// Stores the content while nobody can open the file. Once the link is back, an earlier attempt's baseline stays.
     pub(super) fn store_baseline(&self, work: &Work) -> Answer<()> {
-        let rows = ledger::look(&self.place)?;
+        let rows = fencing_table::look(&self.place)?;
         rows.may_open(&work.cluster, work.token)?;
-        let locked =
-            rows.door(&work.cluster).filter(|_| is_shut(work, &rows)).map(|door| self.place.file(&door.live));
+        let locked = rows
+            .lockout(&work.cluster)
+            .filter(|_| is_locked_out(work, &rows))
+            .map(|lockout| self.place.file(&lockout.live));
         let Some(file) = locked.filter(|file| file.exists()) else { return Ok(()) };
         let content = Content::read(&file)?.counter();
-        ledger::act(&self.place, |act| {
+        fencing_table::act(&self.place, |act| {
             act.rows.may_open(&work.cluster, work.token)?;
             if self.place.linked()?.is_none() { act.audit(work, BASELINE, &content) } else { Ok(()) }
         })
@@ -29,7 +31,7 @@ impl Sqlite {
 
     /// Empty if there is none, so that nothing equals it.
     pub(super) fn stored_baseline(&self, work: &Work) -> Answer<String> {
-        Ok(ledger::last_audited(&self.place, work, BASELINE)?.unwrap_or_default())
+        Ok(fencing_table::last_audited(&self.place, work, BASELINE)?.unwrap_or_default())
     }
 
     /// Adds what the attempt of a grant left.

@@ -14,7 +14,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::{cluster::WayBack, ids::ClusterId};
+use lockkeeper_core::{cluster::BackupMethod, ids::ClusterId};
 use std::convert::identity;
 use std::path::Path;
 
@@ -29,7 +29,7 @@ const ROOM: &str = "
 #[async_trait]
 impl Copies for SqlServer {
     async fn room(&self, found: &Found) -> Answer<()> {
-        if self.spec.way_back == WayBack::Snapshot {
+        if self.spec.backup_method == BackupMethod::Snapshot {
             self.may_revert(found).await?;
         }
         // A snapshot grows to the size of its database if the upgrade changes every page.
@@ -39,7 +39,7 @@ impl Copies for SqlServer {
     async fn take(&self, found: &Found, directory: &Path, work: &Work) -> Answer<Made> {
         let (group, token) = (&work.cluster, work.token);
         self.drop_snapshots(found, group).await?;
-        let (made, receipt) = if self.spec.way_back == WayBack::Snapshot {
+        let (made, receipt) = if self.spec.backup_method == BackupMethod::Snapshot {
             let name = self.take_snapshot(found, group, token).await?;
             ([(snapshot::KEY.to_owned(), name.clone())].into(), format!("snapshot {name}\n"))
         } else {

@@ -6,7 +6,7 @@ use crate::{
     shared::shell::{first_instance, word},
 };
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, WayBack},
+    cluster::{BackupMethod, DatabaseSpec},
     ids::{DatabaseName, Token},
 };
 
@@ -71,7 +71,7 @@ pub fn backup(spec: &DatabaseSpec, set: &str) -> Vec<String> {
 }
 
 /// Everybody out.
-pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
+pub fn lock_out(spec: &DatabaseSpec) -> Vec<String> {
     let mut lines = sessions(spec);
     lines.push("# for every login of the application, then for every session of it:".to_owned());
     lines.push(ask(spec, "master", "alter login [LOGIN] disable"));
@@ -116,12 +116,12 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
 }
 
 /// Takes the way in of a grant's holder away.
-pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
+pub fn lock_out_migration(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
     let mut lines = password(spec);
-    let logins: Vec<_> = if spec.access.holders.is_empty() {
+    let logins: Vec<_> = if spec.access.migration_accounts.is_empty() {
         vec![login_name(name, token)]
     } else {
-        spec.access.holders.values().cloned().map(Ok).collect()
+        spec.access.migration_accounts.values().cloned().map(Ok).collect()
     };
     for login in logins {
         match login {
@@ -150,7 +150,7 @@ pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec
 /// The backup is restored beside, then both change names; the failed one is kept.
 pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     let mut lines = password(spec);
-    if spec.way_back == WayBack::Snapshot {
+    if spec.backup_method == BackupMethod::Snapshot {
         lines.push(format!(
             "# SNAPSHOT: under \"make\" in {set}/manifest.json; the failed database is overwritten"
         ));
@@ -199,7 +199,7 @@ mod tsql;
 mod tests {
     use super::*;
     use lockkeeper_core::{
-        cluster::{AdminLogin, Door, Engine, SecretRef},
+        cluster::{AdminLogin, Engine, LockoutMethod, SecretRef},
         ids::{Generation, LogIndex},
     };
     use std::process::Command;
@@ -228,7 +228,7 @@ mod tests {
             name: "app's".into(),
             admin: Some(AdminLogin { user: "lockkeeper".into(), password: SecretRef("file:/pw".into()) }),
             tls: None,
-            door: Door::Login,
+            lockout: LockoutMethod::Login,
             owner: String::new(),
             infrastructure: Vec::new(),
             access: lockkeeper_core::cluster::Access {
@@ -238,7 +238,7 @@ mod tests {
             },
             backups: "/srv".into(),
             executors: Vec::new(),
-            way_back: WayBack::Dump,
+            backup_method: BackupMethod::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),
@@ -250,13 +250,13 @@ mod tests {
         let lines = [
             sessions(&spec),
             backup(&spec, "/srv/set-7"),
-            shut(&spec),
+            lock_out(&spec),
             admit(&spec),
             vec![ask(&spec, "app", crate::shared::fingerprint::or_default(Engine::Sqlserver, ""))],
             open(&spec, &main, captured),
-            holder_out(&spec, &main, grant),
+            lock_out_migration(&spec, &main, grant),
             restore(&spec, "/srv/set-7"),
-            restore(&DatabaseSpec { way_back: WayBack::Snapshot, ..spec.clone() }, "/srv/set-7"),
+            restore(&DatabaseSpec { backup_method: BackupMethod::Snapshot, ..spec.clone() }, "/srv/set-7"),
         ];
         assert_eq!(tsql::faults(&statements(&lines.concat())), None);
     }

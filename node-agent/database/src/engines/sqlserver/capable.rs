@@ -2,14 +2,14 @@
 //! not make logins.
 
 use super::{
-    Found, MsSql, SqlServer, neighbours, restore::drop_ours, session::Session, snapshot, sql, sysadmin,
-    writes,
+    Found, MsSql, SqlServer, neighbours, restore::drop_ours, session::SqlServerSession, snapshot, sql,
+    sysadmin, writes,
 };
 use crate::{
     Answer, DatabaseCode, acts::Checks, advisory::Catalog as _, lockout::salted, shared::purpose::Purpose,
 };
 use async_trait::async_trait;
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 
 /// What logins and databases of a check are called before their random part.
 const PREFIX: &str = "lk_check_";
@@ -27,7 +27,7 @@ impl Checks for SqlServer {
     async fn try_out(&self, found: &Found, restores: bool) -> Vec<(&'static str, Answer<String>)> {
         let mut acts = vec![
             ("create and drop a login", make_login(&found.server.session).await),
-            ("lock out all clients", self.could_shut(found).await),
+            ("lock out all clients", self.can_lock_out(found).await),
             (
                 "end a session",
                 self.end_session(found, "select convert(nvarchar(10), @@spid)", "VIEW SERVER STATE").await,
@@ -35,7 +35,7 @@ impl Checks for SqlServer {
             ("see every write", self.see_writes(&found.server.session).await),
             ("read the catalog", self.describe(found).await),
         ];
-        if !self.spec.access.holders.is_empty() {
+        if !self.spec.access.migration_accounts.is_empty() {
             acts.push(("enable the migration accounts", self.could_hold(found).await));
         }
         acts.push(("effect on other databases", neighbours::check(self, found).await));
@@ -43,7 +43,7 @@ impl Checks for SqlServer {
             acts.push(("migrate as sysadmin", sysadmin::check(&found.server.session, &self.spec).await));
         }
         acts.extend(self.could_switch(found).await);
-        let snapshots = self.spec.way_back == WayBack::Snapshot;
+        let snapshots = self.spec.backup_method == BackupMethod::Snapshot;
         if snapshots {
             acts.push(("revert it to a snapshot", self.may_revert(found).await));
         }
@@ -62,7 +62,7 @@ impl SqlServer {
         Ok(format!("{} lines of catalog", MsSql::description(&session).await?.lines()))
     }
 
-    async fn see_writes(&self, session: &Session) -> Answer<String> {
+    async fn see_writes(&self, session: &SqlServerSession) -> Answer<String> {
         let closes = format!("{AUTO_CLOSE}{}", sql::literal(&self.spec.name));
         if session.value(&closes).await? != "0" {
             return Err(DatabaseCode::Unsupported.refuse(format!(
@@ -70,12 +70,12 @@ impl SqlServer {
                 self.spec.name
             )));
         }
-        writes::counter(session, &self.spec.name, crate::advisory::Scope::Everything).await
+        writes::counter(session, &self.spec.name, crate::advisory::CounterScope::Everything).await
     }
 }
 
 /// Switched off before anybody can use it. Its password is known to nobody.
-async fn make_login(session: &Session) -> Answer<String> {
+async fn make_login(session: &SqlServerSession) -> Answer<String> {
     let login = sql::name(&format!("{PREFIX}{}", uuid::Uuid::now_v7().simple()));
     let verifier = salted::of_nobody();
     session
@@ -89,7 +89,7 @@ async fn make_login(session: &Session) -> Answer<String> {
 }
 
 /// A database of our own, to nowhere: a file would stay with the server, which has no statement that deletes it.
-async fn back_up(session: &Session, snapshots: bool) -> Answer<String> {
+async fn back_up(session: &SqlServerSession, snapshots: bool) -> Answer<String> {
     for name in session.column(LEFT).await? {
         drop_ours(session, &name).await?;
     }

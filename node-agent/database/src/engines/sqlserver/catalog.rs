@@ -5,7 +5,7 @@
 //! Columns with fixed words, such as `type_desc`, have a collation of their own. Joined to a name they need that of the database, or
 //! the server refuses the statement (error 451).
 
-use super::{MsSql, session::Session, sql::name};
+use super::{MsSql, session::SqlServerSession, sql::name};
 use crate::{
     Answer, DatabaseCode,
     advisory::Catalog,
@@ -42,7 +42,7 @@ const NOTHING_TO_COMPARE: u32 = 8184;
 #[async_trait]
 impl Catalog for MsSql {
     /// Reads what the session's database is made of.
-    async fn description(session: &Session) -> Answer<Description> {
+    async fn description(session: &SqlServerSession) -> Answer<Description> {
         Ok(Description::new(BTreeMap::from([
             ("object", sorted(session, OBJECTS).await?),
             ("principal", sorted(session, PRINCIPALS).await?),
@@ -50,7 +50,7 @@ impl Catalog for MsSql {
     }
 
     /// Reads every row of the session's database. The checksum does not depend on their order. No backup here samples a table.
-    async fn rows(session: &Session, _sampled: &[String]) -> Answer<Rows> {
+    async fn rows(session: &SqlServerSession, _sampled: &[String]) -> Answer<Rows> {
         let mut all = Vec::new();
         for [schema, table] in session.texts::<2>(TABLES).await? {
             let place = format!("{}.{}", name(&schema), name(&table));
@@ -72,7 +72,7 @@ impl Catalog for MsSql {
     }
 }
 
-async fn sorted(session: &Session, query: &str) -> Answer<Vec<String>> {
+async fn sorted(session: &SqlServerSession, query: &str) -> Answer<Vec<String>> {
     let mut lines = session.column(query).await?;
     lines.sort_unstable();
     Ok(lines)

@@ -1,6 +1,6 @@
 //! How a login is switched off, switched on, made and dropped.
 
-use super::{MsSql, principals, session::Session, sql};
+use super::{MsSql, principals, session::SqlServerSession, sql};
 use crate::{
     Answer, DatabaseCode,
     advisory::logins::{Account, Logins},
@@ -49,15 +49,15 @@ const OWNS: &str = "
 impl Logins for MsSql {
     const KEPT: &'static str = "kept, cannot log in, as its user owns something";
 
-    async fn accounts(session: &Session, database: &str) -> Answer<Vec<Account>> {
+    async fn accounts(session: &SqlServerSession, database: &str) -> Answer<Vec<Account>> {
         principals::accounts(session, database).await
     }
 
-    async fn enabled(session: &Session) -> Answer<BTreeSet<String>> {
+    async fn enabled(session: &SqlServerSession) -> Answer<BTreeSet<String>> {
         principals::enabled(session).await
     }
 
-    async fn is_off(session: &Session, login: &str) -> Answer<Option<bool>> {
+    async fn is_off(session: &SqlServerSession, login: &str) -> Answer<Option<bool>> {
         let locked = session
             .column(&format!(
                 "select convert(nvarchar(1), is_disabled) from sys.server_principals where name = {}",
@@ -80,7 +80,7 @@ impl Logins for MsSql {
     }
 
     /// Whoever is `db_owner` of a database that the server trusts could act as its owner, who must not be able to open the door.
-    async fn harmless_owner(session: &Session, spec: &DatabaseSpec) -> Answer<()> {
+    async fn harmless_owner(session: &SqlServerSession, spec: &DatabaseSpec) -> Answer<()> {
         if super::sysadmin::is_accepted(spec) {
             return Ok(());
         }
@@ -113,7 +113,7 @@ impl Logins for MsSql {
     }
 
     /// Drops user and login, as far as they are there.
-    async fn unmake(session: &Session, spec: &DatabaseSpec, login: &str) -> Answer<String> {
+    async fn unmake(session: &SqlServerSession, spec: &DatabaseSpec, login: &str) -> Answer<String> {
         let (database, quoted, text) = (sql::name(&spec.name), sql::name(login), sql::literal(login));
         let user =
             format!("(select principal_id from {database}.sys.database_principals where name = {text})");

@@ -2,7 +2,7 @@
 //! the server's receipt, and the name of the medium, by which a restore refuses every other file.
 
 use super::{
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
 use crate::{Answer, DatabaseCode, Refusal};
@@ -28,12 +28,12 @@ pub struct Medium {
     /// What the medium is called; no other is called so.
     pub name: String,
     /// What is in it.
-    pub parts: Vec<Part>,
+    pub parts: Vec<DatabaseFile>,
 }
 
 /// A file of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Part {
+pub struct DatabaseFile {
     /// What the database calls it.
     pub logical: String,
     /// Where it was.
@@ -45,7 +45,7 @@ impl Medium {
     pub fn of(made: &BTreeMap<String, String>) -> Answer<Self> {
         let part = |at: usize| {
             let [logical, physical] = part_keys(at).map(|key| made.get(&key).cloned());
-            Some(Part { logical: logical?, physical: physical? })
+            Some(DatabaseFile { logical: logical?, physical: physical? })
         };
         match (made.get("file"), made.get("medium")) {
             (Some(file), Some(name)) => {
@@ -68,9 +68,9 @@ impl Medium {
     }
 
     /// Takes a backup into a new file, and asks the server for its receipt. The log's chain of backups is not touched.
-    pub async fn take(session: &Session, database: &str, medium: &str) -> Answer<(Self, String)> {
+    pub async fn take(session: &SqlServerSession, database: &str, medium: &str) -> Answer<(Self, String)> {
         let parts = session.texts::<2>(&PARTS.replace("{literal}", &literal(database))).await?;
-        let parts = parts.into_iter().map(|[logical, physical]| Part { logical, physical }).collect();
+        let parts = parts.into_iter().map(|[logical, physical]| DatabaseFile { logical, physical }).collect();
         session.run(&backup(database, medium)).await?;
         let receipt = session.texts::<5>(&RECEIPT.replace("{medium}", &literal(medium))).await?;
         let Some([file, uuid, bytes, lsn, sums]) = receipt.into_iter().next() else {
@@ -85,7 +85,7 @@ impl Medium {
     }
 
     /// Refuses a file that is gone or of another backup, before anything is made.
-    pub async fn there(&self, session: &Session) -> Answer<()> {
+    pub async fn there(&self, session: &SqlServerSession) -> Answer<()> {
         let look = format!(
             "restore labelonly from disk = {} with medianame = {}",
             literal(&self.file),
@@ -96,7 +96,7 @@ impl Medium {
     }
 
     /// What is in the backup. Sets of release 0.1.0 do not say it.
-    pub async fn parts(&self, session: &Session) -> Answer<Vec<Part>> {
+    pub async fn parts(&self, session: &SqlServerSession) -> Answer<Vec<DatabaseFile>> {
         if !self.parts.is_empty() {
             return Ok(self.parts.clone());
         }
@@ -107,7 +107,7 @@ impl Medium {
         for row in rows {
             let mut columns = row.into_iter().flatten();
             match (columns.next(), columns.next()) {
-                (Some(logical), Some(physical)) => parts.push(Part { logical, physical }),
+                (Some(logical), Some(physical)) => parts.push(DatabaseFile { logical, physical }),
                 _ => return Err(DatabaseCode::QueryShape.refuse(format!("{} lists no files", self.file))),
             }
         }
@@ -115,7 +115,7 @@ impl Medium {
     }
 
     /// Makes the database `to`, which must not be there, from the backup; each file gets a name of its own.
-    pub async fn restore(&self, session: &Session, to: &str, parts: &[Part]) -> Answer<()> {
+    pub async fn restore(&self, session: &SqlServerSession, to: &str, parts: &[DatabaseFile]) -> Answer<()> {
         let made = session.run(&restore(self, to, parts)).await;
         made.map_err(|no| unreadable(no, &[DatabaseCode::Statement]))
     }
@@ -142,7 +142,7 @@ fn backup(database: &str, medium: &str) -> String {
     )
 }
 
-fn restore(medium: &Medium, to: &str, parts: &[Part]) -> String {
+fn restore(medium: &Medium, to: &str, parts: &[DatabaseFile]) -> String {
     let moves: Vec<String> = parts
         .iter()
         .enumerate()
@@ -175,8 +175,10 @@ mod tests {
 
     #[test]
     fn every_file_gets_a_place_of_its_own() {
-        let part =
-            |logical: &str, physical: &str| Part { logical: logical.into(), physical: physical.into() };
+        let part = |logical: &str, physical: &str| DatabaseFile {
+            logical: logical.into(),
+            physical: physical.into(),
+        };
         let parts = vec![part("app", r"D:\data\app.mdf"), part("app_log", "/var/opt/app.v1/log")];
         let medium = Medium { file: r"D:\backup\lk.bak".into(), name: "lk 7".into(), parts };
         assert_eq!(Medium::of(&medium.made()).unwrap(), medium);

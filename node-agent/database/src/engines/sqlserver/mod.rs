@@ -9,8 +9,8 @@ mod browser;
 pub(crate) mod by_hand;
 mod capable;
 mod catalog;
+mod fencing_table;
 mod foreign;
-mod ledger;
 mod logins;
 mod media;
 mod neighbours;
@@ -21,12 +21,12 @@ mod session;
 mod snapshot;
 mod sql;
 mod state;
-mod strangers;
 mod swap;
 mod switched;
 mod sysadmin;
 mod tables;
 mod trial;
+mod unknown_clients;
 mod wire;
 mod writes;
 
@@ -35,9 +35,9 @@ use crate::{
     acts::{Dialect, LoginAdapter},
     advisory::{
         self, Engine, Words,
-        ledger::{LEDGER, Server},
+        fencing_table::{AdminServer, FENCING_DATABASE},
     },
-    lockout::{mint::Verifier, salted, sessions::DatabaseSession},
+    lockout::{grant_secrets::Verifier, salted, sessions::DatabaseSession},
     shared::{instance::Instance, purpose::Purpose},
 };
 use async_trait::async_trait;
@@ -51,7 +51,7 @@ pub struct MsSql;
 pub type SqlServer = LoginAdapter<MsSql>;
 
 /// The server as it was found.
-type Found = advisory::Found<MsSql>;
+type Found = advisory::ConnectedServer<MsSql>;
 
 impl Dialect for MsSql {
     const LOGIN: &'static str = "login";
@@ -70,7 +70,7 @@ impl Dialect for MsSql {
         salted::check(verifier)
     }
 
-    fn holder_sessions(_spec: &DatabaseSpec) -> Option<u32> {
+    fn migration_sessions(_spec: &DatabaseSpec) -> Option<u32> {
         None
     }
 }
@@ -78,7 +78,8 @@ impl Dialect for MsSql {
 #[async_trait]
 impl Engine for MsSql {
     const WORDS: Words = Words { engine: "SQL Server", a_login: "a login", off: "disabled", on: "enabled" };
-    const RESERVED: &'static [&'static str] = &["master", "model", "msdb", "tempdb", "distribution", LEDGER];
+    const RESERVED: &'static [&'static str] =
+        &["master", "model", "msdb", "tempdb", "distribution", FENCING_DATABASE];
 
     fn accepts(spec: &DatabaseSpec) -> Answer<()> {
         if spec.unproven.is_empty() {
@@ -91,7 +92,7 @@ impl Engine for MsSql {
     }
 
     /// The owner of a database has no rights outside of it, unless the database is TRUSTWORTHY.
-    async fn confine(session: &session::Session, database: &str, _query: &str) -> Answer<()> {
+    async fn confine(session: &session::SqlServerSession, database: &str, _query: &str) -> Answer<()> {
         session.run("execute as user = N'dbo' with no revert").await.map_err(|refusal| match refusal.code {
             DatabaseCode::Unreachable => refusal,
             code => code.refuse(format!(
@@ -108,7 +109,7 @@ impl Engine for MsSql {
         Ok(Some(Instance { host: named.host.to_owned(), port: browser::port(named).await?, tls }))
     }
 
-    fn identify(spec: &DatabaseSpec, server: &mut Server<MsSql>) -> Answer<()> {
+    fn identify(spec: &DatabaseSpec, server: &mut AdminServer<MsSql>) -> Answer<()> {
         state::identify(spec, server)
     }
 
@@ -120,7 +121,7 @@ impl Engine for MsSql {
         sysadmin::is_accepted(spec).then(|| sql::demote(login))
     }
 
-    async fn fit(spec: &DatabaseSpec, server: &Server<MsSql>) -> Answer<()> {
+    async fn fit(spec: &DatabaseSpec, server: &AdminServer<MsSql>) -> Answer<()> {
         state::fit(spec, server).await
     }
 

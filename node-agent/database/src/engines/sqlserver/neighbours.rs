@@ -2,13 +2,13 @@
 
 use super::{
     Found, SqlServer, principals,
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
 use crate::{
     Answer, DatabaseCode,
     acts::Reach as _,
-    advisory::Place,
+    advisory::SessionLocation,
     lockout::sessions::{DatabaseSession, PROGRAM},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,10 +36,10 @@ const USERS: &str = "select mapped.name from sys.server_principals mapped join {
 
 /// Those of `everybody` that count against `database`.
 pub async fn placed(
-    session: &Session,
+    session: &SqlServerSession,
     database: &str,
     everybody: Vec<DatabaseSession>,
-) -> Answer<Vec<(DatabaseSession, Place)>> {
+) -> Answer<Vec<(DatabaseSession, SessionLocation)>> {
     let uses =
         BTreeSet::from_iter(session.texts::<2>(&USES.replace("{database}", &literal(database))).await?);
     let (mut here, mut undecided) = (Vec::new(), Vec::new());
@@ -63,7 +63,7 @@ pub async fn placed(
             undecided.into_iter().filter(|seen| writers.iter().any(|account| account.login == seen.login)),
         );
     }
-    Ok(here.into_iter().map(|seen| (seen, Place::Here)).collect())
+    Ok(here.into_iter().map(|seen| (seen, SessionLocation::Here)).collect())
 }
 
 /// Names the logins that other databases would miss during the lockout. Refuses if that would be all of them.

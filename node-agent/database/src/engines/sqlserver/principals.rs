@@ -4,7 +4,7 @@
 //! not known to be harmless counts as writing.
 
 use super::{
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
 use crate::{Answer, advisory::logins::Account};
@@ -79,7 +79,7 @@ struct Rights {
 }
 
 /// Every login of the server, with what it may do in `database`.
-pub async fn accounts(session: &Session, database: &str) -> Answer<Vec<Account>> {
+pub async fn accounts(session: &SqlServerSession, database: &str) -> Answer<Vec<Account>> {
     let about =
         |query: &str| query.replace("{database}", &name(database)).replace("{literal}", &literal(database));
     let mut rights: BTreeMap<String, Rights> = BTreeMap::new();
@@ -118,13 +118,17 @@ pub fn is_service(login: &str) -> bool {
 }
 
 /// Logins that are not kept out of the server.
-pub async fn enabled(session: &Session) -> Answer<BTreeSet<String>> {
+pub async fn enabled(session: &SqlServerSession) -> Answer<BTreeSet<String>> {
     let logins = session.texts::<3>(LOGINS).await?;
     Ok(logins.into_iter().filter(|[_, _, locked]| locked == "0").map(|[name, _, _]| name).collect())
 }
 
 /// The owner whose rights a `db_owner` could take, if it could open the door by them; an owner that is no login counts.
-pub async fn mighty_owner(session: &Session, database: &str, accounts: &[Account]) -> Answer<Option<String>> {
+pub async fn mighty_owner(
+    session: &SqlServerSession,
+    database: &str,
+    accounts: &[Account],
+) -> Answer<Option<String>> {
     let owners = session.column(&format!("{TRUSTED}{}", literal(database))).await?;
     let harmless = |owner: &String| accounts.iter().any(|account| account.name == *owner && !account.opens);
     Ok(owners.into_iter().find(|owner| !harmless(owner)))

@@ -1,9 +1,9 @@
 //! Databases made from a set beside the live one: under a new name, never over one that is there.
 
 use super::{
-    Found, SqlServer, ledger,
+    Found, SqlServer, fencing_table,
     media::{Medium, unreadable},
-    session::Session,
+    session::SqlServerSession,
     snapshot,
     sql::{literal, name},
 };
@@ -33,7 +33,7 @@ const END_ONE: &str = "
 const ROUNDS: u32 = 100;
 
 /// Statements that give a restored database what its backup does not hold, with `{database}` for its quoted name.
-pub(super) async fn properties(session: &Session, database: &str) -> Answer<Vec<String>> {
+pub(super) async fn properties(session: &SqlServerSession, database: &str) -> Answer<Vec<String>> {
     let found = session.texts::<5>(&format!("{PROPERTIES}{}", literal(database))).await?;
     let Some([owner, trusted, chained, broker, statistics]) = found.into_iter().next() else {
         return Err(DatabaseCode::QueryShape.refuse("the server does not say whose the database is"));
@@ -57,7 +57,7 @@ pub(super) async fn properties(session: &Session, database: &str) -> Answer<Vec<
 }
 
 /// Reads every page and every structure of a database; the first fault is an error.
-pub(super) async fn check_pages(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn check_pages(session: &SqlServerSession, database: &str) -> Answer<()> {
     let checked = session.run(&format!("dbcc checkdb ({}) with no_infomsgs", literal(database))).await;
     checked.map_err(|no| unreadable(no, &[DatabaseCode::Statement]))
 }
@@ -77,7 +77,7 @@ impl SqlServer {
         let (medium, session) = (Medium::of(&set.manifest.make)?, &found.server.session);
         medium.there(session).await?;
         let parts = medium.parts(session).await?;
-        ledger::announce(&found.server, &found.login, group, beside).await?;
+        fencing_table::announce(&found.server, &found.login, group, beside).await?;
         let made = medium.restore(session, beside, &parts).await;
         if made.is_err() {
             self.clear(found, beside, group).await;
@@ -95,7 +95,7 @@ impl SqlServer {
     /// Drops what this group left beside this database, whoever crashed over it.
     pub(super) async fn sweep_scratch(&self, found: &Found, group: &ClusterId) -> Answer<()> {
         // A snapshot is a set, and no scratch.
-        let all = ledger::beside(&found.server, group).await?;
+        let all = fencing_table::beside(&found.server, group).await?;
         for beside in all.iter().filter(|beside| !beside.starts_with(snapshot::PREFIX)) {
             self.drop_beside(found, beside, group).await?;
         }
@@ -105,12 +105,12 @@ impl SqlServer {
     /// Drops a database of ours, and forgets it.
     pub(super) async fn drop_beside(&self, found: &Found, beside: &str, group: &ClusterId) -> Answer<()> {
         drop_ours(&found.server.session, beside).await?;
-        ledger::forget_beside(&found.server, group, beside).await
+        fencing_table::forget_beside(&found.server, group, beside).await
     }
 }
 
 /// Ends whoever has stayed in a database of ours.
-pub(super) async fn end_sessions(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn end_sessions(session: &SqlServerSession, database: &str) -> Answer<()> {
     let inside = format!(
         "select distinct convert(nvarchar(10), request_session_id) from sys.dm_tran_locks \
          where resource_type = 'DATABASE' and request_session_id <> @@spid and resource_database_id = db_id({})",
@@ -123,7 +123,7 @@ pub(super) async fn end_sessions(session: &Session, database: &str) -> Answer<()
 }
 
 /// Drops a database of ours, if it is there.
-pub(super) async fn drop_ours(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn drop_ours(session: &SqlServerSession, database: &str) -> Answer<()> {
     let (quoted, text) = (name(database), literal(database));
     let end = END_ONE.replace("{literal}", &text);
     let dropped = format!("if db_id({text}) is not null drop database {quoted}");

@@ -3,14 +3,14 @@
 use super::{
     MsSql, SqlServer,
     restore::drop_ours,
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
     switched::{Switches, unpublish},
 };
 use crate::{
     Answer, DatabaseCode,
     lockout::sessions::{SAMPLE_GAP, Sessions as _},
-    self_test::{Extras, Names, Recorder, advisory::Statements},
+    self_test::{Extras, Recorder, ScratchNames, advisory::Statements},
 };
 use async_trait::async_trait;
 
@@ -42,11 +42,16 @@ impl Statements for MsSql {
         select t.name from lockkeeper.sys.tables t join lockkeeper.sys.columns c on c.object_id = t.object_id
         where t.schema_id = 1 and c.name = N'name'";
 
-    async fn try_extras(adapter: &SqlServer, extras: Extras, names: &Names, recorder: &mut Recorder<'_>) {
+    async fn try_extras(
+        adapter: &SqlServer,
+        extras: Extras,
+        names: &ScratchNames,
+        recorder: &mut Recorder<'_>,
+    ) {
         Switches { adapter, names, extras }.run(recorder).await;
     }
 
-    async fn missing_privileges(session: &Session) -> Answer<Vec<String>> {
+    async fn missing_privileges(session: &SqlServerSession) -> Answer<Vec<String>> {
         let is_member = session.value("select convert(nvarchar(1), is_srvrolemember('sysadmin'))").await?;
         Ok(Vec::from_iter((is_member != "1").then(|| "sysadmin".to_owned())))
     }
@@ -57,19 +62,19 @@ impl Statements for MsSql {
         vec![format!("create database {quoted}"), format!("alter database {quoted} set auto_close off")]
     }
 
-    async fn drop_database(session: &Session, database: &str) -> Answer<()> {
+    async fn drop_database(session: &SqlServerSession, database: &str) -> Answer<()> {
         unpublish(session, database).await?;
         drop_ours(session, database).await
     }
 
     /// Replication names its jobs after server, database and publication, with hyphens between them.
-    async fn jobs(session: &Session) -> Answer<Vec<String>> {
+    async fn jobs(session: &SqlServerSession) -> Answer<Vec<String>> {
         let mut jobs = session.column(JOBS).await?;
-        jobs.retain(|job| job.split('-').any(Names::is_scratch));
+        jobs.retain(|job| job.split('-').any(ScratchNames::is_scratch));
         Ok(jobs)
     }
 
-    async fn remove_job(session: &Session, job: &str) -> Answer<()> {
+    async fn remove_job(session: &SqlServerSession, job: &str) -> Answer<()> {
         let job = literal(job);
         let delete = format!(
             "if exists (select 1 from msdb.dbo.sysjobs where name = {job}) exec msdb.dbo.sp_delete_job @job_name = {job}"
@@ -77,7 +82,7 @@ impl Statements for MsSql {
         session.run(&delete).await
     }
 
-    async fn drop_login(session: &Session, login: &str) -> Answer<()> {
+    async fn drop_login(session: &SqlServerSession, login: &str) -> Answer<()> {
         let statement = format!("if suser_id({}) is not null drop login {}", literal(login), name(login));
         for _ in 0..ROUNDS {
             match session.try_rows(&statement).await? {
@@ -94,15 +99,15 @@ impl Statements for MsSql {
         session.run(&statement).await
     }
 
-    async fn backed_up(session: &Session) -> Answer<Vec<String>> {
+    async fn backed_up(session: &SqlServerSession) -> Answer<Vec<String>> {
         let databases = session.texts::<2>(BACKUPS).await?.into_iter().map(|[database, _]| database);
         let databases: std::collections::BTreeSet<String> =
-            databases.filter(|name| Names::is_scratch(name)).collect();
+            databases.filter(|name| ScratchNames::is_scratch(name)).collect();
         Ok(databases.into_iter().collect())
     }
 
     /// No documented statement deletes a backup. Maintenance plans use this procedure, which deletes only files that are backups.
-    async fn remove_backups(session: &Session, database: &str) -> Answer<()> {
+    async fn remove_backups(session: &SqlServerSession, database: &str) -> Answer<()> {
         for [_, file] in session.texts::<2>(BACKUPS).await?.iter().filter(|[of, _]| of == database) {
             if exists(session, file).await? {
                 session.run(&format!("exec master.dbo.xp_delete_file 0, {}", literal(file))).await?;
@@ -120,7 +125,7 @@ impl Statements for MsSql {
 }
 
 /// Whether the server's host has this file. Only a sysadmin is told: to all others no file exists.
-async fn exists(session: &Session, file: &str) -> Answer<bool> {
+async fn exists(session: &SqlServerSession, file: &str) -> Answer<bool> {
     if !MsSql::missing_privileges(session).await?.is_empty() {
         return Err(DatabaseCode::Admin.refuse("only a sysadmin can delete a backup's file"));
     }

@@ -22,7 +22,7 @@ use tiberius::{
 };
 
 /// One logged-in connection.
-pub type Session = session::Session<MsSql>;
+pub type SqlServerSession = session::AdvisorySession<MsSql>;
 
 #[async_trait]
 impl Protocol for MsSql {
@@ -34,7 +34,7 @@ impl Protocol for MsSql {
         database: Option<&str>,
         login: &Login,
         purpose: Purpose,
-    ) -> Answer<Option<Session>> {
+    ) -> Answer<Option<SqlServerSession>> {
         let database = database.unwrap_or("master");
         let opened = tokio::time::timeout(CONNECT_LIMIT, connect(instance, database, login)).await;
         let client = match opened {
@@ -46,7 +46,7 @@ impl Protocol for MsSql {
         };
         let error = match client {
             Ok(client) => {
-                let session = Session::new(client, limit(purpose));
+                let session = SqlServerSession::new(client, limit(purpose));
                 session.run(settings(purpose)).await?;
                 return Ok(Some(session));
             }
@@ -95,7 +95,9 @@ fn limit(purpose: Purpose) -> Duration {
 /// There are no sessions that cannot write. One that reads never commits, so what it wrote would end with it.
 const fn settings(purpose: Purpose) -> &'static str {
     match purpose {
-        Purpose::Ledger | Purpose::Restore => "set nocount on; set lock_timeout 10000; set xact_abort on",
+        Purpose::FencingTable | Purpose::Restore => {
+            "set nocount on; set lock_timeout 10000; set xact_abort on"
+        }
         Purpose::Inspect | Purpose::Value | Purpose::ReadAll => {
             "set nocount on; set lock_timeout 10000; set xact_abort on; set implicit_transactions on"
         }
@@ -169,7 +171,9 @@ fn refused(error: &TokenError) -> Refusal {
         }
         // The server cannot write a backup there, or has no room for a restored copy.
         3201 | 3202 | 3257 => DatabaseCode::BackupPlace.refuse(told(error)),
-        1205 | 1222 => DatabaseCode::Ledger.refuse(format!("another session holds a lock: {}", told(error))),
+        1205 | 1222 => {
+            DatabaseCode::FencingTable.refuse(format!("another session holds a lock: {}", told(error)))
+        }
         596 | 6005 => {
             DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
         }

@@ -4,16 +4,16 @@
 //! <https://learn.microsoft.com/sql/relational-databases/databases/revert-a-database-to-a-database-snapshot>.
 
 use super::{
-    Found, SqlServer, ledger,
+    Found, SqlServer, fencing_table,
     media::{beside, unreadable},
     restore::drop_ours,
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
 use crate::{
     Answer, DatabaseCode,
     acts::Restoring,
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     lockout::sessions::SAMPLES,
 };
 use lockkeeper_agent::host::Work;
@@ -49,7 +49,7 @@ pub(super) fn of(set: &BackupSet) -> Option<&str> {
 }
 
 /// Makes the snapshot `snapshot` of a database.
-pub(super) async fn create(session: &Session, database: &str, snapshot: &str) -> Answer<()> {
+pub(super) async fn create(session: &SqlServerSession, database: &str, snapshot: &str) -> Answer<()> {
     let files = session.texts::<2>(&FILES.replace("{literal}", &literal(database))).await?;
     let sparse = files.iter().enumerate().map(|(at, [logical, physical])| {
         format!("(name = {}, filename = {})", name(logical), literal(&beside(physical, snapshot, at)))
@@ -83,7 +83,7 @@ impl SqlServer {
 
     /// Drops those of earlier sets: a database that has one is neither reverted to another, nor restored.
     pub(super) async fn drop_snapshots(&self, found: &Found, group: &ClusterId) -> Answer<()> {
-        let all = ledger::beside(&found.server, group).await?;
+        let all = fencing_table::beside(&found.server, group).await?;
         for earlier in all.iter().filter(|beside| beside.starts_with(PREFIX)) {
             self.drop_beside(found, earlier, group).await?;
         }
@@ -98,7 +98,7 @@ impl SqlServer {
         token: Token,
     ) -> Answer<String> {
         let snapshot = format!("{PREFIX}{}_{}_{}", self.name, token.generation.0, token.index.0);
-        ledger::announce(&found.server, &found.login, group, &snapshot).await?;
+        fencing_table::announce(&found.server, &found.login, group, &snapshot).await?;
         create(&found.server.session, &self.spec.name, &snapshot).await?;
         Ok(snapshot)
     }
@@ -129,7 +129,7 @@ impl SqlServer {
         work: &Work,
         found: &Found,
         set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
     ) -> Answer<()> {
         let snapshot = of(set).unwrap_or_default();
         let (session, live) = (&found.server.session, name(&self.spec.name));
@@ -162,7 +162,7 @@ impl SqlServer {
 }
 
 /// Makes a snapshot of a database of ours and drops it: before 2016 SP1 only the Enterprise edition can.
-pub(super) async fn try_out(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn try_out(session: &SqlServerSession, database: &str) -> Answer<()> {
     let snapshot = format!("{database}_snapshot");
     let made = create(session, database, &snapshot).await;
     drop_ours(session, &snapshot).await?;

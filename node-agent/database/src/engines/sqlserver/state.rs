@@ -2,10 +2,10 @@
 
 use super::{
     MsSql,
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
-use crate::{Answer, DatabaseCode, advisory::ledger::Server};
+use crate::{Answer, DatabaseCode, advisory::fencing_table::AdminServer};
 use lockkeeper_core::cluster::DatabaseSpec;
 
 /// What stands against it: that it takes no writes now, or never will as this adapter needs it.
@@ -26,13 +26,13 @@ const IN_MEMORY: &str =
     "select convert(nvarchar(10), count(*)) from {database}.sys.filegroups where type = 'FX'";
 
 /// Whether the server has a database of this name.
-pub async fn exists(session: &Session, database: &str) -> Answer<bool> {
+pub async fn exists(session: &SqlServerSession, database: &str) -> Answer<bool> {
     let there = format!("select case when db_id({}) is null then N'0' else N'1' end", literal(database));
     Ok(session.value(&there).await? == "1")
 }
 
 /// Refuses a database that cannot be worked.
-pub async fn fit(spec: &DatabaseSpec, server: &Server<MsSql>) -> Answer<()> {
+pub async fn fit(spec: &DatabaseSpec, server: &AdminServer<MsSql>) -> Answer<()> {
     let (session, database) = (&server.session, &server.name);
     let place = format!("{database} of {}", server.instance);
     let state = session.texts::<2>(&format!("{STATE}{}", literal(database))).await?;
@@ -58,7 +58,7 @@ pub async fn fit(spec: &DatabaseSpec, server: &Server<MsSql>) -> Answer<()> {
 }
 
 /// Refuses another instance than the named one, and takes a port that may change out of the server's address.
-pub fn identify(spec: &DatabaseSpec, server: &mut Server<MsSql>) -> Answer<()> {
+pub fn identify(spec: &DatabaseSpec, server: &mut AdminServer<MsSql>) -> Answer<()> {
     let Some(named) = spec.named_instance() else { return Ok(()) };
     let found = without_port(&server.address).to_owned();
     let name = found.split_once('\\').map_or("MSSQLSERVER", |(_, name)| name);

@@ -3,7 +3,7 @@
 
 use super::{
     Found, SqlServer,
-    ledger::beside,
+    fencing_table::beside,
     restore::{NAME_MAX, check_pages},
     snapshot, sql,
     state::exists,
@@ -11,19 +11,25 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::{Restoring, Swaps},
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     lockout::sessions::SAMPLES,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::cluster::BackupMethod;
 
 /// What a database that is going to take the live one's name is called before its number.
 const BESIDE: &str = "lk_restore_";
 
 #[async_trait]
 impl Swaps for SqlServer {
-    async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+    async fn swap(
+        &self,
+        work: &Work,
+        found: Found,
+        set: &BackupSet,
+        proof: BackupVerification,
+    ) -> Answer<()> {
         if snapshot::of(set).is_some() {
             return self.revert(work, &found, set, &proof).await;
         }
@@ -57,7 +63,7 @@ impl Swaps for SqlServer {
     }
 
     async fn kept(&self, found: &Found) -> Answer<String> {
-        if self.spec.way_back == WayBack::Snapshot {
+        if self.spec.backup_method == BackupMethod::Snapshot {
             return Ok(
                 "the failed database is overwritten, and log backups need a full backup before they continue"
                     .to_owned(),
@@ -73,7 +79,13 @@ impl Swaps for SqlServer {
 
 impl SqlServer {
     /// The set restored beside, and proven there; answers its name.
-    async fn prepared(&self, work: &Work, found: &Found, set: &BackupSet, proof: &Proof) -> Answer<String> {
+    async fn prepared(
+        &self,
+        work: &Work,
+        found: &Found,
+        set: &BackupSet,
+        proof: &BackupVerification,
+    ) -> Answer<String> {
         let beside = format!("{BESIDE}{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
         self.prove_quiet(found, None, SAMPLES).await?;
         self.sweep_scratch(found, &work.cluster).await?;
@@ -88,7 +100,13 @@ impl SqlServer {
     }
 
     /// Refuses a restored database that is not whole, or not what the set was proven to hold.
-    async fn holds(&self, found: &Found, set: &BackupSet, proof: &Proof, database: &str) -> Answer<()> {
+    async fn holds(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        proof: &BackupVerification,
+        database: &str,
+    ) -> Answer<()> {
         check_pages(&found.server.session, database).await?;
         self.same_content(found, set, proof, database).await
     }
@@ -98,7 +116,7 @@ impl SqlServer {
         &self,
         found: &Found,
         set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
         database: &str,
     ) -> Answer<()> {
         let content = self.content(found, database, &proof.content).await?;

@@ -1,6 +1,6 @@
 //! The preflight check for a migration that runs as sysadmin.
 
-use super::{principals, session::Session};
+use super::{principals, session::SqlServerSession};
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::cluster::DatabaseSpec;
 
@@ -10,7 +10,7 @@ pub fn is_accepted(spec: &DatabaseSpec) -> bool {
 }
 
 /// Whether the role can be given, and the service login locked out and let in.
-pub async fn check(session: &Session, spec: &DatabaseSpec) -> Answer<String> {
+pub async fn check(session: &SqlServerSession, spec: &DatabaseSpec) -> Answer<String> {
     if session.value("select convert(nvarchar(1), is_srvrolemember('sysadmin'))").await? != "1" {
         return Err(DatabaseCode::Admin
             .refuse("only a member of sysadmin can add another; CONTROL SERVER is not enough"));

@@ -5,7 +5,7 @@ use super::{
     SqlServer,
     media::Medium,
     restore::{check_pages, drop_ours},
-    session::Session,
+    session::SqlServerSession,
     sql::literal,
 };
 use crate::{
@@ -30,13 +30,13 @@ const ACTIVE: &str = "
 /// How long the server may take to notice that a cancelled trial has gone, in milliseconds.
 const LET_GO: u32 = 30_000;
 
-async fn bytes(session: &Session, database: &str) -> Answer<u64> {
+async fn bytes(session: &SqlServerSession, database: &str) -> Answer<u64> {
     let size = session.value(&format!("{BYTES}({})", literal(database))).await?;
     size.parse().map_err(|_| DatabaseCode::QueryShape.refuse("the server does not report a size"))
 }
 
 /// Whether the session has become the only one that works on this copy.
-async fn lock(session: &Session, copy: &str, wait: u32) -> Answer<bool> {
+async fn lock(session: &SqlServerSession, copy: &str, wait: u32) -> Answer<bool> {
     let lock = format!(
         "declare @got int; exec @got = sp_getapplock @Resource = {}, @LockMode = 'Exclusive', @LockOwner = 'Session', \
          @LockTimeout = {wait}; select convert(nvarchar(10), @got)",
@@ -46,7 +46,7 @@ async fn lock(session: &Session, copy: &str, wait: u32) -> Answer<bool> {
 }
 
 /// The backup is no larger than the copy, whose size the server tells.
-struct CopySize(Session, String);
+struct CopySize(SqlServerSession, String);
 
 #[async_trait]
 impl Gauge for CopySize {
@@ -86,7 +86,7 @@ impl Copier for SqlServer {
     }
 
     async fn disks(&self) -> Answer<Disks> {
-        let session = self.find_for(Purpose::Ledger).await?.server.session;
+        let session = self.find_for(Purpose::FencingTable).await?.server.session;
         Ok(Disks {
             seen: Vec::new(),
             measured: None,
@@ -99,7 +99,7 @@ impl Copier for SqlServer {
     }
 
     async fn loaded(&self, most: u32) -> Answer<u32> {
-        let found = self.find_for(Purpose::Ledger).await?;
+        let found = self.find_for(Purpose::FencingTable).await?;
         trial::loaded(most, || found.server.session.value(ACTIVE)).await
     }
 
@@ -107,7 +107,7 @@ impl Copier for SqlServer {
         let (found, _silent) = self.find_renamed(Purpose::Restore).await?;
         let (session, copy) = (&found.server.session, self.trial_name());
         if !lock(session, &copy, LET_GO).await? {
-            return Err(DatabaseCode::Ledger.refuse(format!("{copy} is still in use")));
+            return Err(DatabaseCode::FencingTable.refuse(format!("{copy} is still in use")));
         }
         drop_ours(session, &copy).await?;
         // No documented statement deletes a backup file. One of the empty template takes its place, and a few megabytes.

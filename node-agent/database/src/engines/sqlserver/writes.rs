@@ -4,8 +4,8 @@
 //! as does a statement that changed no row: the error is on the safe side. What leaves no count, such as TRUNCATE, shows in the
 //! number of rows, and what changes objects in their dates.
 
-use super::{session::Session, sql};
-use crate::{Answer, advisory::Scope};
+use super::{session::SqlServerSession, sql};
+use crate::{Answer, advisory::CounterScope};
 
 /// The application's tables with what changes when they are written. An index that was only read is none of them.
 const ROWS: &str = "
@@ -27,10 +27,10 @@ pub const MEMORY: &str =
     "select N'since ' + convert(nvarchar(30), sqlserver_start_time, 126) from sys.dm_os_sys_info";
 
 /// Equal texts: nothing was written in between.
-pub async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Answer<String> {
+pub async fn counter(session: &SqlServerSession, database: &str, scope: CounterScope<'_>) -> Answer<String> {
     let (objects, exempt) = match scope {
-        Scope::Everything => (OBJECTS, [].as_slice()),
-        Scope::Rows(exempt) => ("", exempt),
+        CounterScope::Everything => (OBJECTS, [].as_slice()),
+        CounterScope::Rows(exempt) => ("", exempt),
     };
     let (name, literal) = (sql::name(database), sql::literal(database));
     // A table is named with or without its schema.

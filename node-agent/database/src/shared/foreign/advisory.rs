@@ -1,7 +1,10 @@
 //! Advisory locks (PostgreSQL): a number that a session holds. Some tools' numbers are known; the others may be a
 //! migration's or the application's daily work.
 
-use super::{Advisory, Around, ForeignLock, Key, Life, Session, Table, Tool, golang_migrate, not_dead};
+use super::{
+    Advisory, AdvisoryLockKey, Around, ForeignLock, ForeignSession, Life, Tool, ToolTable, golang_migrate,
+    not_dead,
+};
 use std::collections::BTreeSet;
 
 /// Flyway's number is `Flyway` in bytes, plus a hash of its history's name.
@@ -14,27 +17,29 @@ const RAILS: i64 = 2_053_462_845;
 const PRISMA: i64 = 72_707_369;
 
 /// One for each that is held, but those that say why a flag in a table is set.
-pub fn locks(tables: &[Table], around: &Around) -> Vec<ForeignLock> {
+pub fn locks(tables: &[ToolTable], around: &Around) -> Vec<ForeignLock> {
     let places = tables.iter().filter(|t| t.name.eq_ignore_ascii_case(golang_migrate::NAME));
-    let told: BTreeSet<Key> = places
+    let told: BTreeSet<AdvisoryLockKey> = places
         .clone()
         .filter(|table| !golang_migrate::locks(table, around).is_empty())
         .map(|table| self::golang_migrate(&around.database, &table.schema, &table.name))
         .collect();
-    let mut migrate: BTreeSet<Key> =
+    let mut migrate: BTreeSet<AdvisoryLockKey> =
         places.map(|table| self::golang_migrate(&around.database, &table.schema, &table.name)).collect();
     migrate.insert(self::golang_migrate(&around.database, "public", golang_migrate::NAME));
     let held = around.advisory.iter().flatten().filter(|held| !told.contains(&held.key));
     held.map(|held| lock(held, tool(held.key, &migrate, &around.database), around)).collect()
 }
 
-fn tool(key: Key, migrate: &BTreeSet<Key>, database: &str) -> Tool {
+fn tool(key: AdvisoryLockKey, migrate: &BTreeSet<AdvisoryLockKey>, database: &str) -> Tool {
     match key {
         key if is_flyway(key) => Tool::Flyway,
         key if migrate.contains(&key) => Tool::GolangMigrate,
-        Key::One(PRISMA) => Tool::Prisma,
-        Key::One(number) if number == RAILS * i64::from(crc32fast::hash(database.as_bytes())) => Tool::Rails,
-        Key::One(_) | Key::Two(..) => Tool::Advisory,
+        AdvisoryLockKey::One(PRISMA) => Tool::Prisma,
+        AdvisoryLockKey::One(number) if number == RAILS * i64::from(crc32fast::hash(database.as_bytes())) => {
+            Tool::Rails
+        }
+        AdvisoryLockKey::One(_) | AdvisoryLockKey::Two(..) => Tool::Advisory,
     }
 }
 
@@ -63,11 +68,11 @@ fn lock(held: &Advisory, tool: Tool, around: &Around) -> ForeignLock {
         lock: format!(
             "advisory lock {}{waiting}",
             match held.key {
-                Key::One(number) => number.to_string(),
-                Key::Two(first, second) => format!("({first}, {second})"),
+                AdvisoryLockKey::One(number) => number.to_string(),
+                AdvisoryLockKey::Two(first, second) => format!("({first}, {second})"),
             }
         ),
-        holder: held.session.as_ref().map(holder).unwrap_or_default(),
+        held_by: held.session.as_ref().map(describe_session).unwrap_or_default(),
         since: String::new(),
         life,
         proof,
@@ -81,19 +86,19 @@ fn lock(held: &Advisory, tool: Tool, around: &Around) -> ForeignLock {
     }
 }
 
-fn holder(session: &Session) -> String {
+fn describe_session(session: &ForeignSession) -> String {
     format!("{}@{}", session.login, session.address)
 }
 
 /// Whether Flyway takes such a number.
-pub fn is_flyway(key: Key) -> bool {
-    matches!(key, Key::One(number) if number.abs_diff(FLYWAY) <= 1 << 31)
+pub fn is_flyway(key: AdvisoryLockKey) -> bool {
+    matches!(key, AdvisoryLockKey::One(number) if number.abs_diff(FLYWAY) <= 1 << 31)
 }
 
 /// golang-migrate's number for a table of versions.
-pub fn golang_migrate(database: &str, schema: &str, table: &str) -> Key {
+pub fn golang_migrate(database: &str, schema: &str, table: &str) -> AdvisoryLockKey {
     let sum = crc32fast::hash([schema, table, database].join("\0").as_bytes());
-    Key::One(i64::from(sum.wrapping_mul(GOLANG_MIGRATE)))
+    AdvisoryLockKey::One(i64::from(sum.wrapping_mul(GOLANG_MIGRATE)))
 }
 
 #[cfg(test)]
@@ -104,8 +109,9 @@ mod tests {
     fn numbers_are_the_tools_own() {
         assert_eq!(FLYWAY, 77_431_708_279_161);
         assert!(
-            is_flyway(Key::One(FLYWAY + i64::from(i32::MIN))) && !is_flyway(Key::One(FLYWAY + (1 << 32)))
+            is_flyway(AdvisoryLockKey::One(FLYWAY + i64::from(i32::MIN)))
+                && !is_flyway(AdvisoryLockKey::One(FLYWAY + (1 << 32)))
         );
-        assert!(!is_flyway(Key::Two(18_028, 2_037_866_873)));
+        assert!(!is_flyway(AdvisoryLockKey::Two(18_028, 2_037_866_873)));
     }
 }

@@ -1,13 +1,13 @@
 //! Alfresco makes the table `alf_bootstrap_lock` just before the first change of the schema and drops it after the last.
 //! It names nobody, and others give up after two minutes.
 
-use super::{Around, ForeignLock, Life, Table, Tool, life, not_dead, writers};
+use super::{Around, ForeignLock, Life, Tool, ToolTable, life, not_dead, writers};
 
 /// The table.
 pub const NAME: &str = "alf_bootstrap_lock";
 
 /// Its being there is the lock.
-pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
+pub fn locks(table: &ToolTable, around: &Around) -> Vec<ForeignLock> {
     let (life, proof, sessions) = life(around, table, &[], &writers(around));
     let (next, sql) = match life {
         Life::Dead => (
@@ -22,7 +22,7 @@ pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
     vec![ForeignLock {
         tool: Tool::Alfresco,
         lock: format!("table {}", table.told()),
-        holder: String::new(),
+        held_by: String::new(),
         since: table.made.clone(),
         life,
         proof,

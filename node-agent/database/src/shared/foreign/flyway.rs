@@ -1,13 +1,16 @@
 //! Flyway holds an advisory lock while it migrates (PostgreSQL) and writes each migration into its history; one that
 //! failed outside a transaction stays there with `success` false, and Flyway refuses to go on.
 
-use super::{Around, ForeignLock, Life, Row, Session, Table, Tool, advisory, life, not_dead, truth, writers};
+use super::{
+    Around, ForeignLock, ForeignSession, Life, NamedRow, Tool, ToolTable, advisory, life, not_dead, truth,
+    writers,
+};
 
 /// The history's table, and its name before version 5.
 pub const NAMES: [&str; 2] = ["flyway_schema_history", "schema_version"];
 
 /// One for each migration that failed. A table of one of the names without Flyway's columns is somebody else's.
-pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
+pub fn locks(table: &ToolTable, around: &Around) -> Vec<ForeignLock> {
     if table.column("installed_rank").is_none() || table.column("success").is_none() {
         return Vec::new();
     }
@@ -15,8 +18,8 @@ pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
     failed.map(|row| lock(table, row, around)).collect()
 }
 
-fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
-    let held: Vec<&Session> = match &around.advisory {
+fn lock(table: &ToolTable, row: &NamedRow, around: &Around) -> ForeignLock {
+    let held: Vec<&ForeignSession> = match &around.advisory {
         Some(locks) => {
             locks.iter().filter(|l| advisory::is_flyway(l.key)).filter_map(|l| l.session.as_ref()).collect()
         }
@@ -48,7 +51,7 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
         lock: format!("table {}, failed migration {} {script}", table.told(), table.text(row, "version"))
             .trim_end()
             .to_owned(),
-        holder: table.text(row, "installed_by"),
+        held_by: table.text(row, "installed_by"),
         since: table.text(row, "installed_on"),
         life,
         proof,

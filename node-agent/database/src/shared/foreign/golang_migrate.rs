@@ -2,21 +2,22 @@
 //! dirty, and nothing goes on. On PostgreSQL it holds an advisory lock all the while.
 
 use super::{
-    Around, ForeignLock, Life, Row, Session, Table, Tool, advisory, life, no_like, not_dead, truth, writers,
+    Around, ForeignLock, ForeignSession, Life, NamedRow, Tool, ToolTable, advisory, life, no_like, not_dead,
+    truth, writers,
 };
 
 /// The table. Rails and others use the same name, without `dirty`.
 pub const NAME: &str = "schema_migrations";
 
 /// One for each row that is dirty.
-pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
+pub fn locks(table: &ToolTable, around: &Around) -> Vec<ForeignLock> {
     let dirty = table.rows.iter().filter(|row| truth(table.value(row, "dirty")) == Some(true));
     dirty.map(|row| lock(table, row, around)).collect()
 }
 
-fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
+fn lock(table: &ToolTable, row: &NamedRow, around: &Around) -> ForeignLock {
     let key = advisory::golang_migrate(&around.database, &table.schema, &table.name);
-    let held: Vec<&Session> = match &around.advisory {
+    let held: Vec<&ForeignSession> = match &around.advisory {
         Some(locks) => locks.iter().filter(|l| l.key == key).filter_map(|l| l.session.as_ref()).collect(),
         None => Vec::new(),
     };
@@ -42,7 +43,7 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
     ForeignLock {
         tool: Tool::GolangMigrate,
         lock: format!("table {}, dirty at version {version}", table.told()),
-        holder: String::new(),
+        held_by: String::new(),
         since: String::new(),
         life,
         proof,

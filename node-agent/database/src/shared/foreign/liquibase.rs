@@ -1,7 +1,8 @@
 //! Liquibase keeps a row in `DATABASECHANGELOGLOCK`: locked, by `host (address)`, granted at the client's local time.
 
 use super::{
-    Around, ForeignLock, Life, Row, Session, Table, Tool, life, moment, no_like, not_dead, truth, writers,
+    Around, ForeignLock, ForeignSession, Life, NamedRow, Tool, ToolTable, life, moment, no_like, not_dead,
+    truth, writers,
 };
 
 /// The table; some databases fold the name to lower case, some do not.
@@ -11,7 +12,7 @@ pub const NAME: &str = "databasechangeloglock";
 const ZONES: i64 = 14 * 3600;
 
 /// One lock for each row that says so.
-pub fn locks(table: &Table, around: &Around) -> Result<Vec<ForeignLock>, String> {
+pub fn locks(table: &ToolTable, around: &Around) -> Result<Vec<ForeignLock>, String> {
     if table.column("locked").is_none() {
         return Err(format!(
             "it has no column \"locked\", only {:?}: this is not Liquibase's, or one of another kind",
@@ -35,18 +36,18 @@ pub fn locks(table: &Table, around: &Around) -> Result<Vec<ForeignLock>, String>
     Ok(locks)
 }
 
-fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
-    let (holder, since) = (table.text(row, "lockedby"), table.text(row, "lockgranted"));
+fn lock(table: &ToolTable, row: &NamedRow, around: &Around) -> ForeignLock {
+    let (held_by, since) = (table.text(row, "lockedby"), table.text(row, "lockgranted"));
     // Who came after the lock was taken waits for it, at most. Without a zone that is certain only after some hours.
     let taken = moment::read(&since);
-    let later = |s: &Session, by: i64| match (taken, moment::read(&s.since)) {
+    let later = |s: &ForeignSession, by: i64| match (taken, moment::read(&s.since)) {
         (Some(taken), Some(began)) => began.seconds > taken.seconds + by,
         _ => false,
     };
     let certain = if taken.is_some_and(|taken| taken.zoned) { 1 } else { ZONES };
-    let could: Vec<&Session> = writers(around).into_iter().filter(|s| !later(s, certain)).collect();
-    let address = address(&holder);
-    let (doubtful, named): (Vec<&Session>, Vec<&Session>) =
+    let could: Vec<&ForeignSession> = writers(around).into_iter().filter(|s| !later(s, certain)).collect();
+    let address = address(&held_by);
+    let (doubtful, named): (Vec<&ForeignSession>, Vec<&ForeignSession>) =
         could.iter().copied().filter(|s| Some(s.address.as_str()) == address).partition(|s| later(s, 1));
     let (life, mut proof, sessions) = life(around, table, &named, &could);
     if life == Life::Unknown && !doubtful.is_empty() {
@@ -83,7 +84,7 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
     ForeignLock {
         tool: Tool::Liquibase,
         lock: format!("table {}{row_told}", table.told()),
-        holder,
+        held_by,
         since,
         life,
         proof,
@@ -93,8 +94,8 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
 }
 
 /// The address in `host (address)`.
-fn address(holder: &str) -> Option<&str> {
-    let inside = holder.trim_end().strip_suffix(')')?;
+fn address(held_by: &str) -> Option<&str> {
+    let inside = held_by.trim_end().strip_suffix(')')?;
     // A scope, as in fe80::1%eth0, is the client's own business.
     inside.rsplit_once('(')?.1.split('%').next().filter(|address| !address.is_empty())
 }

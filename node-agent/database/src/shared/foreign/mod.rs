@@ -26,11 +26,11 @@ const TOLD: usize = 100;
 const NAMED: usize = 3;
 
 /// One row by column.
-pub type Row = Map<String, Value>;
+pub type NamedRow = Map<String, Value>;
 
 /// A table whose name is one of [`NAMES`].
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Table {
+pub struct ToolTable {
     /// Its schema; empty where an engine has none.
     pub schema: String,
     /// Its name.
@@ -38,7 +38,7 @@ pub struct Table {
     /// Its columns.
     pub columns: Vec<String>,
     /// Its rows, at most [`ROWS`]; none were read of a mere marker.
-    pub rows: Vec<Row>,
+    pub rows: Vec<NamedRow>,
     /// When it was made, where the engine knows.
     pub made: String,
     /// Sessions that hold a lock on it for writing, by id.
@@ -47,7 +47,7 @@ pub struct Table {
 
 /// A session in the database that is not ours.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Session {
+pub struct ForeignSession {
     /// The engine's number of it: a server process, or a process of this host.
     pub id: String,
     /// Who and from where.
@@ -68,7 +68,7 @@ pub struct Session {
 
 /// The key of an advisory lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
+pub enum AdvisoryLockKey {
     /// One number.
     One(i64),
     /// Two numbers.
@@ -79,9 +79,9 @@ pub enum Key {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advisory {
     /// Its key.
-    pub key: Key,
+    pub key: AdvisoryLockKey,
     /// Who holds it; none: a prepared transaction.
-    pub session: Option<Session>,
+    pub session: Option<ForeignSession>,
     /// How many wait for it.
     pub waiting: usize,
 }
@@ -92,7 +92,7 @@ pub struct Around {
     /// Its name.
     pub database: String,
     /// Everybody's sessions but ours.
-    pub sessions: Vec<Session>,
+    pub sessions: Vec<ForeignSession>,
     /// Why the sessions seen may not be all, or not all be known.
     pub blind: Option<String>,
     /// Advisory locks that are held; none: the engine has no such thing.
@@ -107,7 +107,7 @@ pub fn reads_rows(name: &str) -> bool {
 }
 
 /// Every lock, with who could have made them. `unread` is what the engine's side could not read.
-pub fn look(tables: &[Table], around: &Around, unread: Vec<String>) -> ForeignLocks {
+pub fn look(tables: &[ToolTable], around: &Around, unread: Vec<String>) -> ForeignLocks {
     let mut seen = ForeignLocks { unread, ..ForeignLocks::default() };
     for table in tables {
         let told = match table.name.to_lowercase().as_str() {
@@ -126,13 +126,14 @@ pub fn look(tables: &[Table], around: &Around, unread: Vec<String>) -> ForeignLo
     }
     seen.locks.extend(advisory::locks(tables, around));
     seen.locks.truncate(TOLD);
-    seen.writers = around.sessions.iter().filter(|s| s.writes).take(TOLD).map(Session::writer).collect();
+    seen.writers =
+        around.sessions.iter().filter(|s| s.writes).take(TOLD).map(ForeignSession::writer).collect();
     let writing = around.sessions.iter().filter(|s| s.writes);
     seen.sockets = writing.filter_map(|s| Some((s.address.clone(), s.port?))).collect();
     seen
 }
 
-impl Table {
+impl ToolTable {
     /// For people.
     fn told(&self) -> String {
         if self.schema.is_empty() { self.name.clone() } else { format!("{}.{}", self.schema, self.name) }
@@ -153,17 +154,17 @@ impl Table {
     }
 
     /// The value of a column in a row; none also for a null and for a column that is not there.
-    fn value<'a>(&self, row: &'a Row, wanted: &str) -> Option<&'a Value> {
+    fn value<'a>(&self, row: &'a NamedRow, wanted: &str) -> Option<&'a Value> {
         row.get(self.column(wanted)?).filter(|value| !value.is_null())
     }
 
     /// The same as text.
-    fn text(&self, row: &Row, wanted: &str) -> String {
+    fn text(&self, row: &NamedRow, wanted: &str) -> String {
         self.value(row, wanted).map(plain).unwrap_or_default()
     }
 
     /// `column = value` for the columns that are there, joined.
-    fn conditions(&self, row: &Row, wanted: &[&str]) -> String {
+    fn conditions(&self, row: &NamedRow, wanted: &[&str]) -> String {
         let one = |wanted: &&str| {
             Some(format!("{} = {}", name(self.column(wanted)?), literal(self.value(row, wanted)?)))
         };
@@ -171,7 +172,7 @@ impl Table {
     }
 }
 
-impl Session {
+impl ForeignSession {
     fn writer(&self) -> Writer {
         Writer {
             address: self.address.clone(),
@@ -195,12 +196,12 @@ impl Session {
 /// be it at all.
 fn life<'a>(
     around: &'a Around,
-    table: &Table,
-    named: &[&'a Session],
-    could: &[&'a Session],
-) -> (Life, String, Vec<&'a Session>) {
-    let works = |s: &&Session| table.busy.contains(&s.id) || (s.alters && s.writes);
-    let working: Vec<&Session> = around.sessions.iter().filter(works).collect();
+    table: &ToolTable,
+    named: &[&'a ForeignSession],
+    could: &[&'a ForeignSession],
+) -> (Life, String, Vec<&'a ForeignSession>) {
+    let works = |s: &&ForeignSession| table.busy.contains(&s.id) || (s.alters && s.writes);
+    let working: Vec<&ForeignSession> = around.sessions.iter().filter(works).collect();
     if !working.is_empty() {
         return (Life::Alive, format!("{} is changing the schema right now", listed(&working)), working);
     }
@@ -216,7 +217,7 @@ fn life<'a>(
     (Life::Unknown, format!("any of these could hold it: {}", listed(could)), could.to_vec())
 }
 
-fn listed(sessions: &[&Session]) -> String {
+fn listed(sessions: &[&ForeignSession]) -> String {
     let mut told: Vec<String> = sessions.iter().take(NAMED).map(|s| s.told()).collect();
     if sessions.len() > NAMED {
         told.push(format!("and {} more", sessions.len() - NAMED));
@@ -225,12 +226,12 @@ fn listed(sessions: &[&Session]) -> String {
 }
 
 /// Those who could hold a lock that names nobody.
-fn writers(around: &Around) -> Vec<&Session> {
+fn writers(around: &Around) -> Vec<&ForeignSession> {
     around.sessions.iter().filter(|s| s.writes).collect()
 }
 
 /// What to do about a lock whose holder is not proven gone: wait for it or stop it, and look again.
-fn not_dead(around: &Around, life: Life, sessions: &[&Session]) -> (String, Vec<String>) {
+fn not_dead(around: &Around, life: Life, sessions: &[&ForeignSession]) -> (String, Vec<String>) {
     let sessions = &sessions[..sessions.len().min(NAMED)];
     let (first, force) = match life {
         Life::Alive => ("let it finish, or stop it where it runs", true),

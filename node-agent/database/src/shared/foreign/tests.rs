@@ -1,15 +1,15 @@
 use super::*;
 use serde_json::json;
 
-fn table(name: &str, rows: Value) -> Table {
-    let rows: Vec<Row> = serde_json::from_value(rows).unwrap();
+fn table(name: &str, rows: Value) -> ToolTable {
+    let rows: Vec<NamedRow> = serde_json::from_value(rows).unwrap();
     let columns = rows.first().map(|row| row.keys().cloned().collect()).unwrap_or_default();
-    Table { schema: "public".into(), name: name.into(), columns, rows, ..Table::default() }
+    ToolTable { schema: "public".into(), name: name.into(), columns, rows, ..ToolTable::default() }
 }
 
-fn session(id: &str, address: &str, since: &str) -> Session {
+fn session(id: &str, address: &str, since: &str) -> ForeignSession {
     let (address, since) = (address.to_owned(), since.to_owned());
-    Session {
+    ForeignSession {
         id: id.into(),
         address,
         port: None,
@@ -21,7 +21,7 @@ fn session(id: &str, address: &str, since: &str) -> Session {
     }
 }
 
-fn around(sessions: &[Session]) -> Around {
+fn around(sessions: &[ForeignSession]) -> Around {
     let sessions = sessions.to_vec();
     Around {
         database: "appdb".into(),
@@ -32,13 +32,13 @@ fn around(sessions: &[Session]) -> Around {
     }
 }
 
-fn liquibase() -> Table {
+fn liquibase() -> ToolTable {
     let row =
         json!({"ID": 1, "LOCKED": true, "LOCKGRANTED": "2026-11-28T15:20:00", "LOCKEDBY": "web1 (10.0.0.5)"});
     table("DATABASECHANGELOGLOCK", json!([row]))
 }
 
-fn only(tables: &[Table], around: &Around) -> ForeignLock {
+fn only(tables: &[ToolTable], around: &Around) -> ForeignLock {
     let seen = look(tables, around, Vec::new());
     assert_eq!((seen.locks.len(), seen.unread.len()), (1, 0), "{seen:?}");
     seen.locks.into_iter().next().unwrap()
@@ -46,10 +46,10 @@ fn only(tables: &[Table], around: &Around) -> ForeignLock {
 
 /// The one table of it all: what is there, and what it means.
 #[test]
-fn a_holder_is_dead_only_when_nobody_could_be_it() {
+fn a_locks_owner_is_dead_only_when_nobody_could_be_it() {
     let early = "2026-11-28T00:00:00Z";
-    let reader = Session { writes: false, ..session("7", "10.0.0.5", early) };
-    let altering = Session { alters: true, ..session("8", "10.0.0.9", early) };
+    let reader = ForeignSession { writes: false, ..session("7", "10.0.0.5", early) };
+    let altering = ForeignSession { alters: true, ..session("8", "10.0.0.9", early) };
     let blind = Around { blind: Some("not allowed".into()), ..around(&[]) };
     // Taken at 15:20 in some zone: who began on the 30th came after, in every zone.
     let late = session("9", "10.0.0.5", "2026-11-30T00:00:00Z");
@@ -81,7 +81,7 @@ fn a_holder_is_dead_only_when_nobody_could_be_it() {
 
 /// Liquibase writes its host's local time. A session of the same host that began later is no proof that the holder lives.
 #[test]
-fn who_came_after_the_lock_is_not_called_its_holder() {
+fn who_came_after_the_lock_is_not_called_its_owner() {
     let later = session("1", "10.0.0.5", "2026-11-28T18:20:00Z");
     let lock = only(&[liquibase()], &around(std::slice::from_ref(&later)));
     assert_eq!(lock.life, Life::Unknown);
@@ -100,11 +100,11 @@ fn the_release_fails_when_somebody_took_the_lock_since() {
     let sql = "UPDATE \"public\".\"DATABASECHANGELOGLOCK\" SET \"LOCKED\" = FALSE, \"LOCKGRANTED\" = NULL, \"LOCKEDBY\" = NULL \
                WHERE \"ID\" = 1 AND \"LOCKEDBY\" = 'web1 (10.0.0.5)' AND \"LOCKGRANTED\" = '2026-11-28T15:20:00';";
     assert_eq!(lock.sql, [sql]);
-    assert_eq!((lock.holder.as_str(), lock.since.as_str()), ("web1 (10.0.0.5)", "2026-11-28T15:20:00"));
+    assert_eq!((lock.held_by.as_str(), lock.since.as_str()), ("web1 (10.0.0.5)", "2026-11-28T15:20:00"));
 }
 
 #[test]
-fn a_holder_that_lives_is_shown_before_it_is_ended() {
+fn a_locks_owner_that_lives_is_shown_before_it_is_ended() {
     let lock = only(&[liquibase()], &around(&[session("41", "10.0.0.5", "2026-11-28T15:19:00Z")]));
     assert!(
         lock.sql[0].starts_with("SELECT pid, ") && lock.sql[0].ends_with("WHERE pid IN (41);"),
@@ -119,7 +119,7 @@ fn a_holder_that_lives_is_shown_before_it_is_ended() {
 }
 
 #[test]
-fn quotes_in_a_holders_name_stay_inside_the_literal() {
+fn quotes_in_a_migration_accounts_name_stay_inside_the_literal() {
     let mut table = liquibase();
     table.rows[0].insert("LOCKEDBY".into(), "x'; DROP TABLE y; --".into());
     assert!(only(&[table], &around(&[])).sql[0].contains("\"LOCKEDBY\" = 'x''; DROP TABLE y; --'"));
@@ -140,9 +140,10 @@ fn tables_of_others_are_no_locks_and_strange_ones_are_told() {
 #[test]
 fn a_dirty_flag_lives_as_long_as_its_advisory_lock() {
     let dirty = table("schema_migrations", json!([{"version": 7, "dirty": true}]));
-    let holder = session("5", "10.0.0.7", "2026-11-28T15:19:00Z");
-    let held = Advisory { key: Key::One(4_014_298_803), session: Some(holder.clone()), waiting: 2 };
-    let mut around = around(std::slice::from_ref(&holder));
+    let owner = session("5", "10.0.0.7", "2026-11-28T15:19:00Z");
+    let held =
+        Advisory { key: AdvisoryLockKey::One(4_014_298_803), session: Some(owner.clone()), waiting: 2 };
+    let mut around = around(std::slice::from_ref(&owner));
     assert_eq!(only(std::slice::from_ref(&dirty), &around).life, Life::Unknown);
     around.advisory = Some(vec![held]);
     // One lock, not two: the advisory lock is why the flag is set.
@@ -171,15 +172,18 @@ fn a_failed_migration_of_flyway_is_dead_unless_its_advisory_lock_is_held() {
     let app = session("5", "10.0.0.7", "2026-11-28T15:19:00Z");
     let mut around = around(std::slice::from_ref(&app));
     let lock = only(std::slice::from_ref(&history), &around);
-    assert_eq!((lock.life, lock.holder.as_str()), (Life::Dead, "app"));
+    assert_eq!((lock.life, lock.held_by.as_str()), (Life::Dead, "app"));
     assert_eq!(
         lock.sql,
         [
             "DELETE FROM \"public\".\"flyway_schema_history\" WHERE \"installed_rank\" = 4 AND \"success\" = FALSE;"
         ]
     );
-    around.advisory =
-        Some(vec![Advisory { key: Key::One(77_431_708_279_161 - 5), session: Some(app), waiting: 0 }]);
+    around.advisory = Some(vec![Advisory {
+        key: AdvisoryLockKey::One(77_431_708_279_161 - 5),
+        session: Some(app),
+        waiting: 0,
+    }]);
     let seen = look(&[history], &around, Vec::new());
     assert!(
         seen.locks.len() == 2 && seen.locks.iter().all(|l| (l.tool, l.life) == (Tool::Flyway, Life::Alive)),
@@ -191,11 +195,11 @@ fn a_failed_migration_of_flyway_is_dead_unless_its_advisory_lock_is_held() {
 fn an_advisory_lock_nobody_knows_does_not_block() {
     let mut around = around(&[]);
     around.advisory = Some(vec![
-        Advisory { key: Key::Two(1, 2), session: Some(session("5", "10.0.0.7", "")), waiting: 0 },
-        Advisory { key: Key::One(72_707_369), session: None, waiting: 0 },
+        Advisory { key: AdvisoryLockKey::Two(1, 2), session: Some(session("5", "10.0.0.7", "")), waiting: 0 },
+        Advisory { key: AdvisoryLockKey::One(72_707_369), session: None, waiting: 0 },
     ]);
     let seen = look(&[], &around, Vec::new());
-    let told: Vec<_> = seen.locks.iter().map(|l| (l.tool, l.life, l.blocks(), l.holder.as_str())).collect();
+    let told: Vec<_> = seen.locks.iter().map(|l| (l.tool, l.life, l.blocks(), l.held_by.as_str())).collect();
     assert_eq!(
         told,
         [(Tool::Advisory, Life::Alive, false, "app@10.0.0.7"), (Tool::Prisma, Life::Unknown, true, ""),]

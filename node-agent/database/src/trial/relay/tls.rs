@@ -1,7 +1,7 @@
 //! TLS between a relay and its clients. Each trial has a certificate authority of its own, which only its sandbox trusts. Its key is
 //! forgotten once it has signed the relay's certificate.
 
-use super::{Refused, Stream};
+use super::{RelayRefusals, Stream};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType,
@@ -42,7 +42,11 @@ impl ClientTls {
     }
 
     /// The handshake with a client that has asked for it.
-    pub async fn accept(&self, client: Box<dyn Stream>, refused: &Refused) -> io::Result<Box<dyn Stream>> {
+    pub async fn accept(
+        &self,
+        client: Box<dyn Stream>,
+        refused: &RelayRefusals,
+    ) -> io::Result<Box<dyn Stream>> {
         let (acceptor, _) = self.0.get().ok_or_else(|| io::Error::other("TLS was not offered"))?;
         Ok(Box::new(acceptor.accept(client).await.inspect_err(|_| refused.note(DISTRUSTED))?))
     }

@@ -3,47 +3,52 @@
 use super::Cluster;
 use crate::{
     cmd::setup::look::diagnosis,
-    host::{HostError, Left, Remotes, Request, together},
+    host::{HostError, HostInventory, HostRequest, Remotes, together},
 };
 use futures::future::join_all;
 use lockkeeper_core::{
     cluster::Engine,
     ids::MemberName,
-    leftovers::{Server, ServerTraces},
+    leftovers::{FencingServer, ServerTraces},
 };
 use lockkeeper_setup::{
     Host,
-    removal::{Entry, ServerSeen, Site},
+    removal::{RecordEntry, RemovalSite, ServerSeen},
 };
 use std::collections::BTreeMap;
 
 /// A look at everything.
 #[derive(Default)]
-pub struct Found {
+pub struct RemovalSurvey {
     /// For the decisions.
-    pub site: Site,
+    pub site: RemovalSite,
     /// By host and upstream, the command of its nginx.
     pub nginx: BTreeMap<MemberName, BTreeMap<String, Vec<String>>>,
 }
 
 /// The answer of `cluster show --json`, from the first host that has one.
 pub async fn applied(remotes: &Remotes, hosts: &[Host]) -> Result<Option<String>, HostError> {
-    let ask = |host| remotes.ask::<Option<String>>(host, Request::Applied, "read the applied cluster file");
+    let ask =
+        |host| remotes.ask::<Option<String>>(host, HostRequest::Applied, "read the applied cluster file");
     Ok(together(join_all(hosts.iter().map(ask)).await)?.into_iter().flatten().next())
 }
 
 /// `ask_agent`: also what may forbid a removal, which takes longer.
-pub async fn all(cluster: &Cluster<'_>, ask_agent: bool, keep_database: bool) -> Result<Found, HostError> {
-    let (hosts, mut found) = (&cluster.hosts.hosts, Found::default());
+pub async fn all(
+    cluster: &Cluster<'_>,
+    ask_agent: bool,
+    keep_database: bool,
+) -> Result<RemovalSurvey, HostError> {
+    let (hosts, mut found) = (&cluster.hosts.hosts, RemovalSurvey::default());
     let looks = hosts.iter().map(|host| {
         let nginx = host.upstreams.iter().map(|upstream| upstream.command.clone()).collect();
         cluster.remotes.ask(
             host,
-            Request::Traces { places: cluster.places(host), nginx, ask_agent },
+            HostRequest::Traces { places: cluster.places(host), nginx, ask_agent },
             "inspect it",
         )
     });
-    for (host, Left { traces, nginx }) in hosts.iter().zip(together(join_all(looks).await)?) {
+    for (host, HostInventory { traces, nginx }) in hosts.iter().zip(together(join_all(looks).await)?) {
         found.nginx.insert(host.name.clone(), nginx);
         found.site.hosts.insert(host.name.clone(), traces);
     }
@@ -63,7 +68,12 @@ pub async fn all(cluster: &Cluster<'_>, ask_agent: bool, keep_database: bool) ->
 }
 
 /// Asks from one executor after another, until one gets an answer.
-async fn server(cluster: &Cluster<'_>, site: &Site, server: &Server, keep_database: bool) -> ServerSeen {
+async fn server(
+    cluster: &Cluster<'_>,
+    site: &RemovalSite,
+    server: &FencingServer,
+    keep_database: bool,
+) -> ServerSeen {
     let mut seen = ServerSeen { name: server.name(), ..ServerSeen::default() };
     // Only the agent has the variables that another kind of password may come from.
     let has_password =
@@ -81,7 +91,7 @@ async fn server(cluster: &Cluster<'_>, site: &Site, server: &Server, keep_databa
     for host in
         cluster.hosts.hosts.iter().filter(|host| executors.is_empty() || executors.contains(&host.name))
     {
-        let request = Request::Server { server: Box::new(server.clone()), clean: false };
+        let request = HostRequest::Server { server: Box::new(server.clone()), clean: false };
         let ServerTraces { inside, outside, kept, shared: others, locked } =
             match cluster.remotes.ask(host, request, "log in").await {
                 Ok(traces) => traces,
@@ -102,7 +112,7 @@ async fn server(cluster: &Cluster<'_>, site: &Site, server: &Server, keep_databa
             && (admin.user != "lockkeeper"
                 || !records
                     .into_iter()
-                    .any(|entry| matches!(entry, Entry::Login(..) | Entry::ServiceLogin(..))))
+                    .any(|entry| matches!(entry, RecordEntry::Login(..) | RecordEntry::ServiceLogin(..))))
         {
             kept.push(format!(
                 "the login {}, which setup did not create, and access rules that you added for it",

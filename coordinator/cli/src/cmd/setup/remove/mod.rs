@@ -5,10 +5,10 @@ mod report;
 
 use super::{Args, consent, files::Files};
 use crate::{
-    cmd::Scene,
+    cmd::Context,
     error::CliError,
     exit::Exit,
-    host::{self, HostError, Remotes, Request, together},
+    host::{self, HostError, HostRequest, Remotes, together},
     out,
 };
 use futures::future::join_all;
@@ -16,15 +16,15 @@ use lockkeeper_coordinator::pki::OperatorContext;
 use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::Report as Faults,
-    leftovers::{Places, Server, ServerTraces},
+    leftovers::{FencingServer, Places, ServerTraces},
     profile::ProfileCatalog,
 };
 use lockkeeper_setup::{
     Host, Hosts,
-    removal::{Entry, Left, Round, Undo, Why, obstacles},
+    removal::{KeptItem, RecordEntry, RemovalAction, Round, Why, obstacles},
 };
-use look::Found;
-use report::Report;
+use look::RemovalSurvey;
+use report::RemovalReport;
 use serde::Deserialize;
 use std::{collections::BTreeSet, path::PathBuf};
 
@@ -80,16 +80,17 @@ impl<'r> Cluster<'r> {
         self.spec.as_ref().and_then(places).unwrap_or_default()
     }
 
-    fn servers(&self) -> Vec<Server> {
-        self.spec.iter().flat_map(Server::all).collect()
+    fn servers(&self) -> Vec<FencingServer> {
+        self.spec.iter().flat_map(FencingServer::all).collect()
     }
 }
 
-pub async fn run(scene: &Scene, args: &Args, files: Files, remotes: &Remotes) -> Result<Exit, CliError> {
+pub async fn run(context: &Context, args: &Args, files: Files, remotes: &Remotes) -> Result<Exit, CliError> {
     let (cluster, keep) = (Cluster::read(files, remotes).await?, args.keep_database);
-    let (hosts, mut report) = (&cluster.hosts, Report::new(args.json, cluster.hosts.cluster.to_string()));
-    let local = local_files(scene, args, hosts);
-    let left = |found: &Found| -> BTreeSet<Left> {
+    let (hosts, mut report) =
+        (&cluster.hosts, RemovalReport::new(args.json, cluster.hosts.cluster.to_string()));
+    let local = local_files(context, args, hosts);
+    let left = |found: &RemovalSurvey| -> BTreeSet<KeptItem> {
         found.site.left(hosts, keep).into_iter().chain(local.clone()).collect()
     };
     let mut may_begin = args.yes;
@@ -139,22 +140,22 @@ pub async fn run(scene: &Scene, args: &Args, files: Files, remotes: &Remotes) ->
 }
 
 /// What setup wrote on this machine. A cluster of the same name elsewhere may still need it.
-fn local_files(scene: &Scene, args: &Args, hosts: &Hosts) -> Vec<Left> {
+fn local_files(context: &Context, args: &Args, hosts: &Hosts) -> Vec<KeptItem> {
     let root = args.ca_out.clone().unwrap_or_else(|| PathBuf::from(format!("{}-root.pem", hosts.cluster)));
     let people = hosts.people.keys().map(|name| PathBuf::from(name.as_str()));
-    let contexts = scene.place.directory().into_iter().chain(people);
+    let contexts = context.place.directory().into_iter().chain(people);
     let all = contexts.flat_map(|directory| OperatorContext::files(&directory, &hosts.cluster)).chain([root]);
     let left =
-        |path: PathBuf| Left { kind: Why::Local, host: String::new(), what: path.display().to_string() };
+        |path: PathBuf| KeptItem { kind: Why::Local, host: String::new(), what: path.display().to_string() };
     all.filter(|path| path.exists()).map(left).collect()
 }
 
 /// Does one round: each host's part in its order, the hosts at the same time.
 async fn carry_out(
     cluster: &Cluster<'_>,
-    found: &Found,
+    found: &RemovalSurvey,
     round: &Round,
-    report: &mut Report,
+    report: &mut RemovalReport,
 ) -> Result<(), CliError> {
     let report = std::cell::RefCell::new(report);
     let work = cluster.hosts.hosts.iter().map(async |host| {
@@ -168,29 +169,34 @@ async fn carry_out(
     Ok(())
 }
 
-async fn on_host(cluster: &Cluster<'_>, found: &Found, host: &Host, undo: &Undo) -> Result<(), HostError> {
+async fn on_host(
+    cluster: &Cluster<'_>,
+    found: &RemovalSurvey,
+    host: &Host,
+    undo: &RemovalAction,
+) -> Result<(), HostError> {
     let doing = &undo.to_string();
     let request = match undo {
-        Undo::Note(entries) => host::Undo::Note(entries.clone(), cluster.applied.clone()),
-        Undo::StopAgent => host::Undo::StopAgent,
-        Undo::CleanServer(name, _) => {
+        RemovalAction::Note(entries) => host::HostUndo::Note(entries.clone(), cluster.applied.clone()),
+        RemovalAction::StopAgent => host::HostUndo::StopAgent,
+        RemovalAction::CleanServer(name, _) => {
             for server in cluster.servers().into_iter().filter(|server| server.name() == *name) {
-                let request = Request::Server { server: Box::new(server), clean: true };
+                let request = HostRequest::Server { server: Box::new(server), clean: true };
                 cluster.remotes.ask::<ServerTraces>(host, request, doing).await?;
             }
             return Ok(());
         }
-        Undo::Releases(path) if cluster.places(host).store.as_ref() == Some(path) => {
-            host::Undo::Store(path.clone())
+        RemovalAction::Releases(path) if cluster.places(host).store.as_ref() == Some(path) => {
+            host::HostUndo::Store(path.clone())
         }
-        Undo::Releases(path) => host::Undo::ReleaseNotes(path.clone()),
-        Undo::Data => host::Undo::Data,
-        Undo::Record => host::Undo::Record,
-        Undo::Remove(Entry::Upstream(name)) => {
+        RemovalAction::Releases(path) => host::HostUndo::ReleaseNotes(path.clone()),
+        RemovalAction::Data => host::HostUndo::Data,
+        RemovalAction::Record => host::HostUndo::Record,
+        RemovalAction::Remove(RecordEntry::Upstream(name)) => {
             let command = found.nginx.get(&host.name).and_then(|commands| commands.get(name));
-            host::Undo::Upstream(name.clone(), command.cloned().unwrap_or_default())
+            host::HostUndo::Upstream(name.clone(), command.cloned().unwrap_or_default())
         }
-        Undo::Remove(entry) => host::Undo::Entry(entry.clone()),
+        RemovalAction::Remove(entry) => host::HostUndo::Entry(entry.clone()),
     };
-    cluster.remotes.ask(host, Request::Undo(request), doing).await
+    cluster.remotes.ask(host, HostRequest::Undo(request), doing).await
 }

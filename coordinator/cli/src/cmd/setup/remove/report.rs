@@ -2,13 +2,13 @@
 
 use crate::{error::CliError, out, render::visible};
 use lockkeeper_core::ids::MemberName;
-use lockkeeper_setup::removal::{Left, Undo, Why};
+use lockkeeper_setup::removal::{KeptItem, RemovalAction, Why};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// `setup --remove --json`.
 #[derive(Serialize)]
-pub struct Report {
+pub struct RemovalReport {
     #[serde(skip)]
     as_json: bool,
     cluster: String,
@@ -16,7 +16,7 @@ pub struct Report {
     done: Vec<Done>,
     /// What forbids the removal.
     blocked: BTreeSet<String>,
-    left: BTreeSet<Left>,
+    left: BTreeSet<KeptItem>,
 }
 
 #[derive(Serialize)]
@@ -27,14 +27,14 @@ struct Done {
 
 /// Bookkeeping is not worth a line.
 fn shown<'u>(
-    undos: impl IntoIterator<Item = &'u (MemberName, Undo)>,
-) -> impl Iterator<Item = &'u (MemberName, Undo)> {
-    undos.into_iter().filter(|(_, undo)| !matches!(undo, Undo::Note(_)))
+    undos: impl IntoIterator<Item = &'u (MemberName, RemovalAction)>,
+) -> impl Iterator<Item = &'u (MemberName, RemovalAction)> {
+    undos.into_iter().filter(|(_, undo)| !matches!(undo, RemovalAction::Note(_)))
 }
 
-fn left_text(left: &BTreeSet<Left>) -> String {
+fn left_text(left: &BTreeSet<KeptItem>) -> String {
     let (mut text, mut last) = (String::new(), None);
-    for Left { kind, host, what } in left {
+    for KeptItem { kind, host, what } in left {
         if last.replace(kind) != Some(kind) {
             text += match kind {
                 Why::Backup => "Backups that stay:\n",
@@ -50,12 +50,15 @@ fn left_text(left: &BTreeSet<Left>) -> String {
 }
 
 /// Shows the whole plan where the question appears.
-pub fn preview<'u>(undos: impl IntoIterator<Item = &'u (MemberName, Undo)>, left: &BTreeSet<Left>) {
+pub fn preview<'u>(
+    undos: impl IntoIterator<Item = &'u (MemberName, RemovalAction)>,
+    left: &BTreeSet<KeptItem>,
+) {
     let plan: String = shown(undos).map(|(host, undo)| format!("{host:8} will {undo}\n")).collect();
     out::say(&visible::lines(&(plan + &left_text(left))));
 }
 
-impl Report {
+impl RemovalReport {
     pub fn new(as_json: bool, cluster: String) -> Self {
         Self { as_json, cluster, done: Vec::new(), blocked: BTreeSet::new(), left: BTreeSet::new() }
     }
@@ -68,7 +71,11 @@ impl Report {
     }
 
     /// What was done, or would be.
-    pub fn done<'u>(&mut self, undos: impl IntoIterator<Item = &'u (MemberName, Undo)>, would: &str) {
+    pub fn done<'u>(
+        &mut self,
+        undos: impl IntoIterator<Item = &'u (MemberName, RemovalAction)>,
+        would: &str,
+    ) {
         for (host, undo) in shown(undos) {
             self.line(&format!("{host:8} {would}{undo}"));
             self.done.push(Done { host: host.to_string(), what: undo.to_string() });
@@ -86,7 +93,7 @@ impl Report {
     }
 
     /// Ends with what stays.
-    pub fn end(mut self, left: BTreeSet<Left>) -> Result<(), CliError> {
+    pub fn end(mut self, left: BTreeSet<KeptItem>) -> Result<(), CliError> {
         if self.done.is_empty() {
             self.line("nothing to remove");
         }

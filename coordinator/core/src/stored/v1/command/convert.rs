@@ -77,7 +77,7 @@ impl CommandV1 {
             Command::Assign { rollout, step, member } => {
                 CommandV1::Assign { rollout: rollout.0, step: step.0, member: member.into() }
             }
-            Command::OwedIntent { attempt, captured } => {
+            Command::RecordChange { attempt, captured } => {
                 CommandV1::OwedIntent { attempt: AttemptV1::of(&attempt), captured }
             }
             Command::ReportBlocked { attempt, blocked } => CommandV1::ReportBlocked {
@@ -97,7 +97,7 @@ impl CommandV1 {
             Command::Resume => CommandV1::Resume,
             Command::Abort { reason } => CommandV1::Abort { reason },
             Command::Retry { step } => CommandV1::Retry { step: step.0 },
-            Command::AcceptOwed { key, reason } => CommandV1::AcceptOwed { key: key.0, reason },
+            Command::AcceptChange { key, reason } => CommandV1::AcceptOwed { key: key.0, reason },
             Command::Halt { rollout, cause } => {
                 CommandV1::Halt { rollout: rollout.0, cause: HaltV1::of(&cause) }
             }
@@ -243,7 +243,7 @@ impl CommandV1 {
                 Command::Assign { rollout: RolloutId(rollout), step: StepId(step), member: member(&m)? }
             }
             CommandV1::OwedIntent { attempt, captured } => {
-                Command::OwedIntent { attempt: attempt.thaw()?, captured }
+                Command::RecordChange { attempt: attempt.thaw()?, captured }
             }
             CommandV1::ReportBlocked { attempt, blocked } => Command::ReportBlocked {
                 attempt: attempt.thaw()?,
@@ -264,7 +264,7 @@ impl CommandV1 {
             CommandV1::Resume => Command::Resume,
             CommandV1::Abort { reason } => Command::Abort { reason },
             CommandV1::Retry { step } => Command::Retry { step: StepId(step) },
-            CommandV1::AcceptOwed { key, reason } => Command::AcceptOwed { key: OwedKey(key), reason },
+            CommandV1::AcceptOwed { key, reason } => Command::AcceptChange { key: ChangeKey(key), reason },
             CommandV1::Halt { rollout, cause } => {
                 Command::Halt { rollout: RolloutId(rollout), cause: cause.thaw()? }
             }

@@ -7,7 +7,7 @@ use crate::{
         logins::{Account, Logins},
         nodes,
     },
-    engines::mariadb::{Maria, session::Session, sql},
+    engines::mariadb::{Maria, session::MariadbSession, sql},
 };
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const TRIAL_TABLE_MB: u64 = 100;
 
 /// Why a trial could stall production: no node commits during a schema change, in whatever database, and it cannot be killed.
 #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
-pub async fn trial_obstacle(session: &Session, database: &str) -> Answer<Option<String>> {
+pub async fn trial_obstacle(session: &MariadbSession, database: &str) -> Answer<Option<String>> {
     if session.node.is_none() {
         return Ok(None);
     }
@@ -44,12 +44,12 @@ pub async fn trial_obstacle(session: &Session, database: &str) -> Answer<Option<
 }
 
 /// Whether the server is a Galera node. There AUTO_INCREMENT is rounded up to the node's own offset, also by a restore.
-pub async fn is_node(session: &Session) -> Answer<bool> {
+pub async fn is_node(session: &MariadbSession) -> Answer<bool> {
     Ok(variables(session).await?.is_some())
 }
 
 /// Sequences of the session's database that are rounded up in the same way, so that their value cannot be compared.
-pub async fn rounded_sequences(session: &Session) -> Answer<Vec<String>> {
+pub async fn rounded_sequences(session: &MariadbSession) -> Answer<Vec<String>> {
     let mut rounded = Vec::new();
     if is_node(session).await? {
         for name in session.column(SEQUENCES).await? {
@@ -62,7 +62,7 @@ pub async fn rounded_sequences(session: &Session) -> Answer<Vec<String>> {
 }
 
 /// Refuses tables whose rows exist on one node only.
-async fn ensure_replicated(session: &Session, database: &str) -> Answer<()> {
+async fn ensure_replicated(session: &MariadbSession, database: &str) -> Answer<()> {
     let tables = session.column(&sql::about(UNREPLICATED, database)).await?;
     if tables.is_empty() {
         return Ok(());
@@ -75,7 +75,7 @@ async fn ensure_replicated(session: &Session, database: &str) -> Answer<()> {
 }
 
 /// Refuses a database that one node cannot lock, back up and restore for all.
-pub async fn ensure_uniform(session: &Session, database: &str) -> Answer<()> {
+pub async fn ensure_uniform(session: &MariadbSession, database: &str) -> Answer<()> {
     if session.node.is_none() {
         return Ok(());
     }

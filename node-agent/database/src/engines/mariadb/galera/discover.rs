@@ -4,7 +4,7 @@ use super::status::{Status, is_complete};
 use crate::{
     Answer, DatabaseCode, Refusal,
     advisory::session::{Protocol, Purpose},
-    engines::mariadb::{Maria, session::Session, sql},
+    engines::mariadb::{Maria, session::MariadbSession, sql},
     shared::{
         instance::{Instance, Login},
         purpose::STATEMENT_LIMIT,
@@ -22,9 +22,9 @@ const EVENTS: &str =
     "select count(*) from information_schema.events where event_schema = {database} and status = 'ENABLED'";
 
 /// A node that answered.
-pub struct Node {
+pub struct GaleraNode {
     pub instance: Instance,
-    pub session: Session,
+    pub session: MariadbSession,
     pub status: Status,
     /// Whether events of the database are enabled here.
     pub runs_events: bool,
@@ -32,13 +32,13 @@ pub struct Node {
 
 /// Each node once, the best to work on first, and the addresses that did not answer.
 pub struct Cluster {
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<GaleraNode>,
     pub silent: Vec<(Instance, Refusal)>,
 }
 
 /// What answers at an address, or at all of them.
 pub enum Discovered<T> {
-    Standalone(Instance, Box<Session>),
+    Standalone(Instance, Box<MariadbSession>),
     Galera(T),
 }
 
@@ -48,9 +48,9 @@ impl Cluster {
     }
 
     /// An announced address replaces a listed one, which may be a proxy that picks another node next time.
-    fn add(&mut self, node: Node) {
+    fn add(&mut self, node: GaleraNode) {
         let announced = node.status.addresses().iter().any(|at| at.to_string() == node.status.address);
-        let same = |known: &&mut Node| {
+        let same = |known: &&mut GaleraNode| {
             known.status.server == node.status.server && known.status.member == node.status.member
         };
         match self.nodes.iter_mut().find(same) {
@@ -121,7 +121,7 @@ pub async fn discover(
         return Err(refusal.clone());
     }
     // All agents choose alike, and a node that restarts does not take the work back. Only the events' node dumps them as enabled.
-    cluster.nodes.sort_by_key(|Node { status, runs_events, .. }| {
+    cluster.nodes.sort_by_key(|GaleraNode { status, runs_events, .. }| {
         (
             !status.has_quorum,
             status.read_only,
@@ -143,7 +143,7 @@ async fn probe(
     login: &Login,
     database: &str,
     purpose: Purpose,
-) -> (Instance, Answer<Discovered<Node>>) {
+) -> (Instance, Answer<Discovered<GaleraNode>>) {
     let answer = timeout(STATEMENT_LIMIT, connect(instance.clone(), login, database, purpose)).await;
     let answer = answer.unwrap_or_else(|_elapsed| Err(no_answer(&instance)));
     (instance, answer)
@@ -154,11 +154,11 @@ async fn connect(
     login: &Login,
     database: &str,
     purpose: Purpose,
-) -> Answer<Discovered<Node>> {
+) -> Answer<Discovered<GaleraNode>> {
     let session = Maria::open(&instance, None, login, purpose).await?.ok_or_else(|| no_answer(&instance))?;
     let Some(status) = Status::read(&session, &instance).await? else {
         return Ok(Discovered::Standalone(instance, Box::new(session)));
     };
     let runs_events = status.is_synced() && session.value(&sql::about(EVENTS, database)).await? != "0";
-    Ok(Discovered::Galera(Node { instance, session, status, runs_events }))
+    Ok(Discovered::Galera(GaleraNode { instance, session, status, runs_events }))
 }

@@ -2,7 +2,7 @@
 //! different nodes, at least one sees the other.
 
 use super::sync::synchronize;
-use crate::{Answer, DatabaseCode, engines::mariadb::session::Session, lockout::sessions::SAMPLE_GAP};
+use crate::{Answer, DatabaseCode, engines::mariadb::session::MariadbSession, lockout::sessions::SAMPLE_GAP};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -10,7 +10,7 @@ const VIEW: &str = "
     (select cast(variable_value as unsigned) from information_schema.global_status where variable_name = 'WSREP_CLUSTER_CONF_ID')";
 
 /// Whether the lock that the SQL expression `name` names is free on all other nodes within `seconds`.
-pub async fn free_elsewhere(session: &Session, name: &str, seconds: u32) -> Answer<bool> {
+pub async fn free_elsewhere(session: &MariadbSession, name: &str, seconds: u32) -> Answer<bool> {
     let deadline = Instant::now() + Duration::from_secs(seconds.into());
     let query = format!("select is_free_lock({name})");
     for peer in &session.peers {
@@ -27,7 +27,7 @@ pub async fn free_elsewhere(session: &Session, name: &str, seconds: u32) -> Answ
 }
 
 /// After taking the lock: waits for what its last holder wrote, and notes the membership.
-pub async fn locked(session: &Session) -> Answer<()> {
+pub async fn locked(session: &MariadbSession) -> Answer<()> {
     if session.node.is_none() {
         return Ok(());
     }
@@ -37,7 +37,7 @@ pub async fn locked(session: &Session) -> Answer<()> {
 
 /// Refuses if the node may have left the cluster and rejoined since [`locked`], which takes two changes of membership. Others
 /// would not have seen its lock meanwhile.
-pub async fn never_left(session: &Session) -> Answer<()> {
+pub async fn never_left(session: &MariadbSession) -> Answer<()> {
     let query = format!("select {VIEW} in (@lockkeeper_view, @lockkeeper_view + 1)");
     if session.node.is_none() || session.value(&query).await? == "1" {
         return Ok(());

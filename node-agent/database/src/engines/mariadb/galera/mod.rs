@@ -15,11 +15,11 @@ pub(super) use content::{ensure_uniform, is_node, rounded_sequences};
 pub(super) use lock::{free_elsewhere, locked, never_left};
 pub(super) use sync::{synchronize, synchronize_peers};
 
-use super::{Found, Maria, ledger::identify, sql, topology};
+use super::{Found, Maria, fencing_table::identify, sql, topology};
 use crate::{
     Answer, DatabaseCode,
     advisory::{
-        ledger::Server,
+        fencing_table::AdminServer,
         nodes::{EVICTION, Peer, overlap},
     },
     shared::{
@@ -27,7 +27,7 @@ use crate::{
         purpose::{CONNECT_LIMIT, Purpose},
     },
 };
-use discover::{Cluster, Discovered, Node, discover};
+use discover::{Cluster, Discovered, GaleraNode, discover};
 use lockkeeper_core::observe::{Replication, Standby};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -44,8 +44,8 @@ pub(super) async fn find(
     login: &Login,
     name: &str,
     purpose: Purpose,
-) -> Answer<Server<Maria>> {
-    let changes = matches!(purpose, Purpose::Ledger | Purpose::Restore);
+) -> Answer<AdminServer<Maria>> {
+    let changes = matches!(purpose, Purpose::FencingTable | Purpose::Restore);
     let deadline = Instant::now() + if changes { EVICTION } else { CONNECT_LIMIT };
     loop {
         let cluster = match discover(listed, login, name, purpose).await? {
@@ -89,20 +89,20 @@ async fn await_ready(cluster: &Cluster, changes: bool, deadline: Instant) -> Ans
 }
 
 /// The first node, with the others as its peers. The database is identified by its cluster, whichever node that is.
-async fn work_on(cluster: Cluster, name: &str) -> Answer<Server<Maria>> {
+async fn work_on(cluster: Cluster, name: &str) -> Answer<AdminServer<Maria>> {
     let servers: Vec<&str> =
         cluster.nodes.iter().take(REMEMBERED_SERVERS).map(|node| node.status.server.as_str()).collect();
     let fingerprint = servers.join(",");
     let mut nodes = cluster.nodes.into_iter();
-    let Node { instance, mut session, status, .. } =
+    let GaleraNode { instance, mut session, status, .. } =
         nodes.next().ok_or_else(|| DatabaseCode::Unreachable.refuse("no Galera node answered"))?;
     session.node = Some(status.server);
     session.peers = nodes.filter(|node| node.status.is_synced()).map(peer).collect();
     let server = identify(session, &instance, name).await?;
-    Ok(Server { address: format!("galera:{}", status.cluster), fingerprint, ..server })
+    Ok(AdminServer { address: format!("galera:{}", status.cluster), fingerprint, ..server })
 }
 
-fn peer(Node { instance, session, status, .. }: Node) -> Peer<Maria> {
+fn peer(GaleraNode { instance, session, status, .. }: GaleraNode) -> Peer<Maria> {
     let membership = format!(
         "select count(*) from mysql.wsrep_cluster_members where node_uuid = {}",
         sql::literal(&status.member)
@@ -137,7 +137,7 @@ pub(super) async fn replication(listed: &[Instance], found: &Found) -> Answer<Op
 }
 
 /// Whether the fencing table was last used on a server that is a node now. A clone keeps the cluster's UUID, but has other servers.
-pub(super) fn is_known_cluster(server: &Server<Maria>, address: &str, fingerprint: &str) -> bool {
+pub(super) fn is_known_cluster(server: &AdminServer<Maria>, address: &str, fingerprint: &str) -> bool {
     let before_galera = status::server_id(address, fingerprint);
     server.session.node.is_some()
         && [fingerprint, &before_galera].iter().any(|known| overlap(known, &server.fingerprint))

@@ -1,6 +1,6 @@
 //! What a Galera node says about itself, and whether a set of such reports is a complete cluster.
 
-use crate::{Answer, DatabaseCode, engines::mariadb::session::Session, shared::instance::Instance};
+use crate::{Answer, DatabaseCode, engines::mariadb::session::MariadbSession, shared::instance::Instance};
 use std::collections::BTreeMap;
 
 const STATUS: &str = "show global status like 'wsrep%'";
@@ -54,7 +54,7 @@ pub(super) fn server_id(address: &str, uid: &str) -> String {
 }
 
 /// The `wsrep_` status variables; `None` if the server has not loaded Galera.
-pub(super) async fn variables(session: &Session) -> Answer<Option<BTreeMap<String, String>>> {
+pub(super) async fn variables(session: &MariadbSession) -> Answer<Option<BTreeMap<String, String>>> {
     let all: BTreeMap<String, String> =
         session.texts::<2>(STATUS).await?.into_iter().map(Into::into).collect();
     let loaded = all.get("wsrep_provider_name").is_some_and(|name| !matches!(name.as_str(), "" | "none"));
@@ -63,7 +63,7 @@ pub(super) async fn variables(session: &Session) -> Answer<Option<BTreeMap<Strin
 
 impl Status {
     /// Asks a server; `None` if it is no Galera node.
-    pub(super) async fn read(session: &Session, instance: &Instance) -> Answer<Option<Self>> {
+    pub(super) async fn read(session: &MariadbSession, instance: &Instance) -> Answer<Option<Self>> {
         let Some(all) = variables(session).await? else { return Ok(None) };
         let version = session.version();
         if session.is_mysql() {

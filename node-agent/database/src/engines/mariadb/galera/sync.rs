@@ -1,7 +1,9 @@
 //! Waits until nodes have applied what the cluster has committed. A commit only guarantees that they have received it.
 
-use super::{discover::Node, status::STARTED};
-use crate::{Answer, DatabaseCode, engines::mariadb::session::Session, shared::purpose::STATEMENT_LIMIT};
+use super::{discover::GaleraNode, status::STARTED};
+use crate::{
+    Answer, DatabaseCode, engines::mariadb::session::MariadbSession, shared::purpose::STATEMENT_LIMIT,
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -17,7 +19,12 @@ const APPLYING: &str = "
 /// Waits until the node has committed transaction `target` and, if `schema_changes`, finished those that run now.
 ///
 /// It polls, because a causal read that is given up keeps its connection on the server.
-pub(super) async fn reach(node: &Node, target: u64, schema_changes: bool, deadline: Instant) -> Answer<()> {
+pub(super) async fn reach(
+    node: &GaleraNode,
+    target: u64,
+    schema_changes: bool,
+    deadline: Instant,
+) -> Answer<()> {
     let wait =
         |why: &str| DatabaseCode::NodesNotInSync.refuse(format!("Galera node {} {why}", node.instance));
     let poll = async {
@@ -46,7 +53,7 @@ pub(super) async fn reach(node: &Node, target: u64, schema_changes: bool, deadli
 }
 
 /// A causal read: returns once the node has applied all that was committed anywhere, with the time of its start.
-pub async fn synchronize(session: &Session) -> Answer<String> {
+pub async fn synchronize(session: &MariadbSession) -> Answer<String> {
     session.run("set session wsrep_sync_wait = 1").await?;
     let started = session.value(STARTED).await;
     session.run("set session wsrep_sync_wait = 0").await?;
@@ -54,7 +61,7 @@ pub async fn synchronize(session: &Session) -> Answer<String> {
 }
 
 /// Returns once the other nodes, if any, have applied what this session changed.
-pub async fn synchronize_peers(session: &Session) -> Answer<()> {
+pub async fn synchronize_peers(session: &MariadbSession) -> Answer<()> {
     for peer in &session.peers {
         peer.unless_gone(session, synchronize(&peer.session)).await?;
     }

@@ -3,7 +3,7 @@
 use super::password;
 use crate::{
     Answer, DatabaseCode,
-    engines::mariadb::{principals::Key, privileges::principal, session::Session, sql, tokens},
+    engines::mariadb::{principals::AccountKey, privileges::principal, session::MariadbSession, sql, tokens},
 };
 use lockkeeper_core::{cluster::DatabaseSpec, ids::DatabaseName};
 
@@ -37,13 +37,13 @@ pub fn query() -> String {
 }
 
 /// The roles that every account has.
-pub async fn mandatory_roles(session: &Session) -> Answer<Vec<Key>> {
+pub async fn mandatory_roles(session: &MariadbSession) -> Answer<Vec<AccountKey>> {
     let list = session.value("select @@mandatory_roles").await?;
     Ok(tokens::split(&list, |byte| byte == b',').into_iter().map(role).collect())
 }
 
 /// Name and host of a role that is written as `name` or `name@host`.
-pub fn role(text: &str) -> Key {
+pub fn role(text: &str) -> AccountKey {
     let mut parts = tokens::split(text, |byte| byte == b'@')
         .into_iter()
         .map(|part| tokens::unquoted(part.trim_matches('\'')));
@@ -90,7 +90,7 @@ pub fn create(spec: &DatabaseSpec, login: &str, verifier: &str) -> Vec<String> {
 
 /// Gives `login` the old authentication plugin if the application's account has it: its driver may know no other.
 pub async fn copy_plugin(
-    session: &Session,
+    session: &MariadbSession,
     application: &[String; 2],
     login: &str,
     verifier: &str,
@@ -110,7 +110,11 @@ pub async fn copy_plugin(
 }
 
 /// Adds the application's default roles to those of `login`. SHOW GRANTS does not list them.
-pub async fn copy_default_roles(session: &Session, application: &[String; 2], login: &str) -> Answer<()> {
+pub async fn copy_default_roles(
+    session: &MariadbSession,
+    application: &[String; 2],
+    login: &str,
+) -> Answer<()> {
     let [user, host] = application.each_ref().map(|text| sql::literal(text));
     let roles = format!(
         "select distinct default_role_user, default_role_host from mysql.default_roles

@@ -4,7 +4,7 @@
 pub(super) mod accounts;
 pub(super) mod password;
 
-use super::{session::Session, sql};
+use super::{session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode, lockout::sessions::SAMPLE_GAP};
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(super) const LOAD_SETTINGS: &str = "--init-command=set session autocommit = 
 
 /// The same as far as the login may set it. A provider may keep SESSION_VARIABLES_ADMIN to itself; then a table that needs one of these
 /// settings fails the restore that `check` tries.
-pub(super) async fn permitted_load_settings(session: &Session) -> Answer<String> {
+pub(super) async fn permitted_load_settings(session: &MariadbSession) -> Answer<String> {
     const DENIED: [u32; 2] = [1227, 1235];
     let mut settings = LOAD_SETTINGS.to_owned();
     let restricted = [
@@ -57,7 +57,7 @@ pub(super) const COLLATIONS: &str = "
 
 /// Waits for the logins that are under way, and kills those that stall. The server may have read their account before it was locked,
 /// and lists them without a name, so those of other applications cannot be told apart.
-pub(super) async fn end_stalled_logins(session: &Session) -> Answer<()> {
+pub(super) async fn end_stalled_logins(session: &MariadbSession) -> Answer<()> {
     let under_way = "select id from information_schema.processlist where user = 'unauthenticated user'";
     let (mut stalled, mut waited) = (session.column(under_way).await?, Duration::ZERO);
     while !stalled.is_empty() && waited < LOGIN_WITHIN {
@@ -75,7 +75,7 @@ pub(super) async fn end_stalled_logins(session: &Session) -> Answer<()> {
 }
 
 /// Prepared transactions, as XA ROLLBACK takes them.
-pub(super) async fn prepared(session: &Session) -> Answer<Vec<String>> {
+pub(super) async fn prepared(session: &MariadbSession) -> Answer<Vec<String>> {
     let id = |[format, length, _, hex]: [String; 4]| {
         let (global, branch) = hex.strip_prefix("0x")?.split_at_checked(2 * length.parse::<usize>().ok()?)?;
         Some(format!("{},{},{format}", hex_literal(global), hex_literal(branch)))

@@ -3,7 +3,7 @@
 use super::drop_programs;
 use crate::{
     Answer, DatabaseCode,
-    backup::{manifest::Proof, set::BackupSet},
+    backup::{manifest::BackupVerification, set::BackupSet},
     engines::mariadb::{
         Found, MariaDb,
         definers::Definers,
@@ -23,7 +23,7 @@ impl MariaDb {
         work: &Work,
         found: &Found,
         set: &BackupSet,
-        proof: &Proof,
+        proof: &BackupVerification,
     ) -> Answer<String> {
         let session = &found.server.session;
         // 0.2.0 verified its sets with the definers of the dump.
@@ -31,35 +31,35 @@ impl MariaDb {
             if Fingerprinter::of(&proof.content).is_some() { ActingAs::StandIns } else { ActingAs::Dumped };
         let mut large = None;
         if let Some(copy) = ServerCopy::of(set)? {
-            let holder = copy.holder(session).await?;
+            let current = copy.current_database(session).await?;
             end_own_sessions(session, &copy.database).await?;
-            self.compare_copied_rows(found, set, &holder).await?;
-            if holder == copy.database && work.inputs.contains_key(GOES_BACK) {
-                drop_programs(session, &holder).await?;
+            self.compare_copied_rows(found, set, &current).await?;
+            if current == copy.database && work.inputs.contains_key(GOES_BACK) {
+                drop_programs(session, &current).await?;
                 let compared = async {
-                    self.load(found, &set.directory, &FILES[1..2], &holder, acting).await?;
-                    self.compare_beside(found, (set, proof), &holder, acting).await
+                    self.load(found, &set.directory, &FILES[1..2], &current, acting).await?;
+                    self.compare_beside(found, (set, proof), &current, acting).await
                 };
                 match compared.await {
-                    Ok(()) => return Ok(holder),
+                    Ok(()) => return Ok(current),
                     Err(refusal) => {
                         tracing::warn!(%refusal, "the copy's small tables are restored from the dump")
                     }
                 }
-                drop_programs(session, &holder).await?;
+                drop_programs(session, &current).await?;
             }
-            large = Some((holder, Vec::from_iter(copy.tables.into_keys())));
+            large = Some((current, Vec::from_iter(copy.tables.into_keys())));
         }
         let name = self.database_for("restore", work.token);
         let name = self.scratch_name(session, &name, &work.cluster);
         self.restore_as(found, set, (&FILES[..2], acting), &name, &work.cluster).await?;
         let completed = async {
-            if let Some((holder, tables)) = &large
+            if let Some((current, tables)) = &large
                 && let Some((table, why)) =
-                    self.copy_tablespaces(found, (holder, &name), tables).await?.pop_first()
+                    self.copy_tablespaces(found, (current, &name), tables).await?.pop_first()
             {
                 return Err(
-                    DatabaseCode::BackupDamaged.refuse(format!("{holder}.{table} cannot be copied: {why}"))
+                    DatabaseCode::BackupDamaged.refuse(format!("{current}.{table} cannot be copied: {why}"))
                 );
             }
             self.compare_copied_rows(found, set, &name).await?;
@@ -75,7 +75,7 @@ impl MariaDb {
     async fn compare_beside(
         &self,
         found: &Found,
-        (set, proof): (&BackupSet, &Proof),
+        (set, proof): (&BackupSet, &BackupVerification),
         name: &str,
         acting: ActingAs,
     ) -> Answer<()> {

@@ -16,7 +16,7 @@ use crate::{
         marks,
         references::lead_back,
         restore::{made_as, made_with},
-        session::Session,
+        session::MariadbSession,
         sql,
     },
     lockout::principals::no_leak,
@@ -27,7 +27,7 @@ use lockkeeper_agent::host::Work;
 const MARKER: &str = "lk_keeping";
 
 /// Whether this server, or another node of its cluster, writes a binary log.
-pub(super) async fn has_binary_log(session: &Session) -> Answer<bool> {
+pub(super) async fn has_binary_log(session: &MariadbSession) -> Answer<bool> {
     for node in [session].into_iter().chain(session.peers.iter().map(|peer| &peer.session)) {
         if node.value("select @@log_bin").await? != "0" {
             return Ok(true);
@@ -36,7 +36,7 @@ pub(super) async fn has_binary_log(session: &Session) -> Answer<bool> {
     Ok(false)
 }
 
-impl Session {
+impl MariadbSession {
     /// Whether this login can keep statements out of the binary log. Other Galera nodes log what this one does not, and a provider
     /// keeps the privilege to itself.
     pub(in crate::engines::mariadb) async fn can_skip_log(&self) -> Answer<bool> {
@@ -106,7 +106,7 @@ impl MariaDb {
         found: &Found,
         set: &BackupSet,
         failed: &str,
-        unlogged: Option<&Session>,
+        unlogged: Option<&MariadbSession>,
     ) -> Answer<()> {
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         self.record_swap(work, found).await?;

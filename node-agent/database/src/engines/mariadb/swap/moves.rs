@@ -8,9 +8,9 @@ use super::{is_kept_of, tables};
 use crate::{
     Answer,
     acts::{Acting as _, Restoring},
-    advisory::ledger::Act,
+    advisory::fencing_table::AccountLock,
     engines::mariadb::{
-        Found, Maria, MariaDb, references::lead_back, restore::drop_database, session::Session, sql,
+        Found, Maria, MariaDb, references::lead_back, restore::drop_database, session::MariadbSession, sql,
     },
 };
 use lockkeeper_agent::host::Work;
@@ -31,7 +31,7 @@ pub(super) struct Move<'a> {
 
 impl Move<'_> {
     /// Returns the number of tables moved.
-    pub async fn run(&self, act: &Act<'_, Maria>) -> Answer<usize> {
+    pub async fn run(&self, act: &AccountLock<'_, Maria>) -> Answer<usize> {
         let session = act.session();
         let mut all = renames(session, self.live, self.failed).await?;
         all.extend(renames(session, self.scratch, self.live).await?);
@@ -48,7 +48,7 @@ impl Move<'_> {
     }
 
     /// All live tables leave first, because the names of constraints must be unique in a database.
-    async fn resume(&self, act: &Act<'_, Maria>, marker: &str) -> Answer<()> {
+    async fn resume(&self, act: &AccountLock<'_, Maria>, marker: &str) -> Answer<()> {
         let (session, scratch) = (act.session(), sql::name(self.scratch));
         if marker == MOVING_OUT {
             rename(act, &renames(session, self.live, self.failed).await?).await?;
@@ -58,14 +58,14 @@ impl Move<'_> {
     }
 }
 
-pub(super) async fn renames(session: &Session, from: &str, to: &str) -> Answer<Vec<String>> {
+pub(super) async fn renames(session: &MariadbSession, from: &str, to: &str) -> Answer<Vec<String>> {
     let tables = tables(session, from).await?.into_iter().filter(|table| table != MOVING_IN);
     Ok(tables
         .map(|table| format!("{0}.{2} to {1}.{2}", sql::name(from), sql::name(to), sql::name(&table)))
         .collect())
 }
 
-async fn rename(act: &Act<'_, Maria>, renames: &[String]) -> Answer<()> {
+async fn rename(act: &AccountLock<'_, Maria>, renames: &[String]) -> Answer<()> {
     for some in renames.chunks(AT_ONCE) {
         act.still_ours().await?;
         act.session().run(&format!("rename table {}", some.join(", "))).await?;

@@ -5,16 +5,16 @@ use crate::{
     Answer, DatabaseCode,
     acts::Admits as _,
     engines::postgres::{
-        Found, Postgres, invalid,
-        relay::{Names, Relay},
-        session::{Login, Purpose, Session},
-        settings::{Settings, written},
+        ConnectedServers, Postgres, invalid,
+        relay::{Relay, RelayNames},
+        session::{Login, PostgresSession, Purpose},
+        settings::{LoginSettings, written},
         shared, sql,
     },
     lockout::scram,
     trial::{
         random,
-        relay::{ClientTls, Refused, Route},
+        relay::{ClientTls, RelayRefusals, Route},
     },
 };
 use secrecy::SecretString;
@@ -119,7 +119,7 @@ impl Postgres {
     /// Gives the copy to an owner of its own, and makes the login that acts as it. Also answers what the copy lacks.
     pub(super) async fn hand_over(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         locks: &Locks,
         name: &str,
         id: &str,
@@ -129,9 +129,15 @@ impl Postgres {
         let ours = stand_in(id);
         let login = Login::new(format!("lk_trial_{id}"), SecretString::from(random(32)));
         let path = self.usual_path(found).await?;
-        let settings =
-            Settings::of_application(live, &self.spec, &found.login.user, &owner, &path, &BTreeSet::new())
-                .await?;
+        let settings = LoginSettings::of_application(
+            live,
+            &self.spec,
+            &found.login.user,
+            &owner,
+            &path,
+            &BTreeSet::new(),
+        )
+        .await?;
         let (role, user, copy) = (sql::name(&ours), sql::name(&login.user), sql::name(name));
         let mark = sql::literal(&self.mark_beside(found));
         let mut statements = vec![
@@ -188,7 +194,7 @@ impl Postgres {
                 return Err(refusal);
             }
         }
-        let inside = Session::open(instance, name, admin, Purpose::Restore).await?;
+        let inside = PostgresSession::open(instance, name, admin, Purpose::Restore).await?;
         let inside = inside.ok_or_else(|| vanished(name))?;
         inside.without_event_triggers().await?;
         let mut lacks =
@@ -208,7 +214,7 @@ impl Postgres {
         // Any denial may be for want of such a role.
         let mut denied = Vec::from_iter(withheld.first().map(|_| String::new()));
         denied.extend(inside.column("select extname::text from pg_extension", &[]).await?);
-        let names = Names::new([&self.spec.name, name], [&owner, &ours], &denied)
+        let names = RelayNames::new([&self.spec.name, name], [&owner, &ours], &denied)
             .map_err(|error| DatabaseCode::Unsupported.refuse(error.to_string()))?;
         let sources = "select concat_ws(' set ', prosrc, array_to_string(proconfig, ' set ')) from pg_proc \
                        where oid >= 16384 and concat(prosrc, proconfig) ~* 'role|authorization'";
@@ -219,7 +225,7 @@ impl Postgres {
             live: self.spec.name.clone(),
             copy: name.to_owned(),
             login: login.user.clone(),
-            refused: Refused::default(),
+            refused: RelayRefusals::default(),
             admits_application: Arc::default(),
             tls: ClientTls::default(),
         };
@@ -243,7 +249,7 @@ impl Postgres {
 }
 
 /// Answers what the copy lacks from now on.
-async fn cut_off(live: &Session, copy: &Session) -> Answer<Vec<String>> {
+async fn cut_off(live: &PostgresSession, copy: &PostgresSession) -> Answer<Vec<String>> {
     let mut statements = copy.column(MAPPINGS, &[]).await?;
     let mut lacks = BTreeSet::from_iter(
         statements

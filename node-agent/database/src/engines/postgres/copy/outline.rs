@@ -6,7 +6,7 @@ use crate::{
         catalog::{USER_SCHEMA, own},
         confined::{Confined, READER, Reader},
         digest,
-        session::Session,
+        session::PostgresSession,
     },
     trial::{add_rows, disks::numbers, outline},
 };
@@ -29,7 +29,7 @@ select concat(nullif(schemaname, 'public') || '.', relname), n_tup_ins::text, n_
 /// A session reports its counts when it ends, and before version 15 the server may show them half a second later.
 const COUNTED_AFTER: Duration = Duration::from_millis(600);
 
-pub(super) async fn read(copy: &Session) -> Answer<Outline> {
+pub(super) async fn read(copy: &PostgresSession) -> Answer<Outline> {
     let mut tables = outline(copy.texts(PARTS).await?);
     tokio::time::sleep(COUNTED_AFTER).await;
     for [table, counts @ ..] in copy.texts::<4>(ROWS).await? {
@@ -44,7 +44,9 @@ const MARKS: &str = "
 select concat(nullif(schemaname, 'public') || '.', relname), concat_ws(' ', n_tup_ins + n_tup_upd + n_tup_del, pg_relation_filenode(relid))
 from pg_stat_user_tables where schemaname !~ '^pg_'";
 
-pub(super) async fn write_marks(copy: &Session) -> Answer<std::collections::BTreeMap<String, String>> {
+pub(super) async fn write_marks(
+    copy: &PostgresSession,
+) -> Answer<std::collections::BTreeMap<String, String>> {
     tokio::time::sleep(COUNTED_AFTER).await;
     Ok(copy.texts::<2>(MARKS).await?.into_iter().map(Into::into).collect())
 }
@@ -73,7 +75,7 @@ const CATALOGS: [&str; 20] = [
     "type",
 ];
 
-pub(super) async fn other_marks(copy: &Session) -> Answer<String> {
+pub(super) async fn other_marks(copy: &PostgresSession) -> Answer<String> {
     let catalogs = CATALOGS
         .map(|name| format!("(select concat(count(*), ':', sum(xmin::text::bigint)) from pg_{name})"));
     let large_objects = "pg_stat_get_tuples_inserted('pg_largeobject'::regclass) + pg_stat_get_tuples_updated('pg_largeobject'::regclass)";
@@ -100,7 +102,7 @@ fn counted_tables() -> String {
     )
 }
 
-async fn count_rows(copy: &Session, tables: &mut Outline) -> Answer<()> {
+async fn count_rows(copy: &PostgresSession, tables: &mut Outline) -> Answer<()> {
     /// Tables that one statement locks.
     const AT_ONCE: usize = 50;
     let all = copy.texts::<6>(&counted_tables()).await?;

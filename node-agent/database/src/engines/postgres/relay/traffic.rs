@@ -17,7 +17,7 @@ const STATEMENT_MAX: u32 = 1 << 30;
 
 /// The names that differ between the live database and its copy.
 #[derive(Clone)]
-pub struct Names {
+pub struct RelayNames {
     /// Owns the copy.
     pub stand_in: String,
     replaced: [(Regex, String); 2],
@@ -29,7 +29,7 @@ pub struct Names {
     of_trial: Regex,
 }
 
-impl Names {
+impl RelayNames {
     /// `others` name what else the live owner may do and its stand-in may not.
     pub fn new(
         [live, copy]: [&str; 2],
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn live_names_are_replaced_and_a_borrowed_session_keeps_its_role() {
-        let names = Names::new(["shop", "copy"], ["app", "stand_in"], &[]).unwrap();
+        let names = RelayNames::new(["shop", "copy"], ["app", "stand_in"], &[]).unwrap();
         let sent = |text: &str, borrowed| {
             names
                 .statement(format!("{text}\0").into_bytes(), borrowed)

@@ -4,9 +4,9 @@
 use crate::{
     Answer, DatabaseCode,
     engines::postgres::{
-        Found, Postgres,
-        ledger::Server,
-        session::{Purpose, Session},
+        ConnectedServers, Postgres,
+        fencing_table::ServerSession,
+        session::{PostgresSession, Purpose},
     },
     trial::disks::{
         measured::{Measured, Meter, Volume},
@@ -27,7 +27,7 @@ const DIRECTORY: &str = "
     select case spcname when 'pg_default' then 'base/' else 'pg_tblspc/' || oid || '/' end from pg_tablespace where spcname = $1";
 
 struct Df {
-    server: Session,
+    server: PostgresSession,
     /// Each with the bytes that a copy puts there.
     directories: Vec<(String, u64)>,
 }
@@ -66,14 +66,14 @@ impl Postgres {
     /// The disks that would take a copy; none if they are this host's, or cannot be measured.
     pub(in crate::engines::postgres) async fn measured(
         &self,
-        found: &Found,
+        found: &ConnectedServers,
         storage: &super::Storage,
     ) -> Option<Measured> {
         if storage.here.is_some() {
             return None;
         }
         let (instance, login) = found.copies();
-        let server = Server::open(instance, login, Purpose::Ledger).await.ok()?.session;
+        let server = ServerSession::open(instance, login, Purpose::FencingTable).await.ok()?.session;
         if server.value(MAY_RUN, &[]).await.ok()? != "true" {
             return None;
         }

@@ -1,6 +1,6 @@
 //! Room in the server's lock table. While it is full, the statements of all clients fail.
 
-use crate::{Answer, DatabaseCode, engines::postgres::session::Session, trial::disks::numbers};
+use crate::{Answer, DatabaseCode, engines::postgres::session::PostgresSession, trial::disks::numbers};
 
 /// The tables and views of the session's database, its sequences, and the two factors of the lock table's size.
 const COUNTS: &str = "
@@ -12,7 +12,7 @@ const COUNTS: &str = "
 
 /// Refuses if a backup of the `live` database needs more locks than the server has. A dump locks every table, view and sequence at
 /// once; a comparison locks the sequences of both databases.
-pub async fn enough(live: &Session, dumps: bool) -> Answer<()> {
+pub async fn enough(live: &PostgresSession, dumps: bool) -> Answer<()> {
     let [tables, sequences, each, sessions] = numbers(live.texts::<4>(COUNTS).await?.into_iter().flatten())?;
     let (needed, size) = (sequences + sequences.max(if dumps { tables } else { 0 }), each * sessions);
     if needed <= size {

@@ -1,7 +1,7 @@
 //! Room for the sessions of parallel jobs. It is counted, because an attempt would take the last sessions from the application, and
 //! would prove nothing: a job without work may be gone before the next one logs in.
 
-use crate::{Answer, DatabaseCode, engines::postgres::session::Session, trial::disks::numbers};
+use crate::{Answer, DatabaseCode, engines::postgres::session::PostgresSession, trial::disks::numbers};
 
 /// How many more sessions the login can open in this database: the least that the limits of the server, the login and the database
 /// leave. A superuser has only the first.
@@ -19,7 +19,7 @@ const FREE: &str = "
 const BESIDE_JOBS: u64 = 2;
 
 /// Refuses if the server of the `live` database has no room now for a dump by several `jobs`.
-pub async fn enough(live: &Session, jobs: u32) -> Answer<()> {
+pub async fn enough(live: &PostgresSession, jobs: u32) -> Answer<()> {
     let [free] = numbers([live.value(FREE, &[]).await?])?;
     let needed = u64::from(jobs) + BESIDE_JOBS;
     if needed <= free {

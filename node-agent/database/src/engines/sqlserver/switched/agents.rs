@@ -2,7 +2,7 @@
 //! the subscriber. Most run on a schedule, so whoever waits for their rows has to start them.
 
 use super::{
-    super::{session::Session, sql::literal},
+    super::{session::SqlServerSession, sql::literal},
     jobs::{RUNS, SERVICE_RUNS},
 };
 use crate::{Answer, DatabaseCode};
@@ -14,7 +14,7 @@ const START_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) struct Agent<'a> {
     /// Of the server that has the job.
-    session: &'a Session,
+    session: &'a SqlServerSession,
     site: &'a str,
     id: String,
     name: String,
@@ -27,7 +27,7 @@ pub(super) struct Agent<'a> {
 /// The jobs at one site that serve this database of this publisher.
 pub(super) async fn at<'a>(
     site: &'a str,
-    session: &'a Session,
+    session: &'a SqlServerSession,
     (publisher, database): (&str, &str),
 ) -> Answer<Vec<Agent<'a>>> {
     let query = format!(

@@ -1,7 +1,7 @@
 //! What replication has not delivered yet, by the server's own estimates. The outage begins with waiting for it.
 
 use super::super::{
-    session::Session,
+    session::SqlServerSession,
     sql::{literal, name},
 };
 use crate::{Answer, DatabaseCode};
@@ -17,7 +17,7 @@ fn number(text: &str) -> Answer<u64> {
 }
 
 /// Of merge publications, at the publisher and the subscribers. The server has no estimate of the time.
-pub(super) async fn of_merges(sites: Vec<&Session>) -> Answer<String> {
+pub(super) async fn of_merges(sites: Vec<&SqlServerSession>) -> Answer<String> {
     let mut changes = 0;
     for session in sites {
         for [.., deletes, others] in session.texts::<7>("exec sys.sp_showpendingchanges").await? {
@@ -28,7 +28,11 @@ pub(super) async fn of_merges(sites: Vec<&Session>) -> Answer<String> {
 }
 
 /// Of the transactional publications of `database`. Only a distributor on the publisher's server can be asked.
-pub(super) async fn of_transactions(publisher: &Session, server: &str, database: &str) -> Answer<String> {
+pub(super) async fn of_transactions(
+    publisher: &SqlServerSession,
+    server: &str,
+    database: &str,
+) -> Answer<String> {
     let distribution = publisher.column("select name from sys.databases where is_distributor = 1").await?;
     let [distribution] = distribution.as_slice() else {
         return Ok(

@@ -12,7 +12,7 @@ use super::{
     notes::{self, Note},
     refuse, server_name,
 };
-use crate::{Answer, DatabaseCode, advisory::ledger::Server, shared::purpose::Purpose};
+use crate::{Answer, DatabaseCode, advisory::fencing_table::AdminServer, shared::purpose::Purpose};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::cluster::{DatabaseSpec, ServerSetting};
 use serde::{Deserialize, Serialize};
@@ -67,11 +67,11 @@ struct Secondary {
     seeds: bool,
 }
 
-async fn group_of(server: &Server<MsSql>) -> Answer<Option<String>> {
+async fn group_of(server: &AdminServer<MsSql>) -> Answer<Option<String>> {
     Ok(server.session.column(&format!("{GROUP}{}", literal(&server.name))).await?.pop())
 }
 
-async fn secondaries(server: &Server<MsSql>, group: &str) -> Answer<Vec<Secondary>> {
+async fn secondaries(server: &AdminServer<MsSql>, group: &str) -> Answer<Vec<Secondary>> {
     let (head, tail) = SECONDARIES.split_once("{group}").unwrap_or_default();
     let query = head.replace("{database}", &literal(&server.name)) + &literal(group) + tail;
     if server.session.try_rows(&query).await?.err() == Some(NO_SUCH_COLUMN) {
@@ -91,7 +91,7 @@ fn named(all: &[Secondary], is: impl Fn(&Secondary) -> bool) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-async fn primary_of(server: &Server<MsSql>, group: &str) -> Answer<()> {
+async fn primary_of(server: &AdminServer<MsSql>, group: &str) -> Answer<()> {
     if server.session.column(&format!("{ROLE}{}", literal(group))).await? == ["1"] {
         return Ok(());
     }
@@ -100,14 +100,14 @@ async fn primary_of(server: &Server<MsSql>, group: &str) -> Answer<()> {
 }
 
 /// Refuses a secondary.
-pub(in super::super) async fn require_primary(server: &Server<MsSql>) -> Answer<()> {
+pub(in super::super) async fn require_primary(server: &AdminServer<MsSql>) -> Answer<()> {
     match group_of(server).await? {
         Some(group) => primary_of(server, &group).await,
         None => Ok(()),
     }
 }
 
-pub(super) async fn read(server: &Server<MsSql>) -> Answer<String> {
+pub(super) async fn read(server: &AdminServer<MsSql>) -> Answer<String> {
     let Some(group) = group_of(server).await? else { return Ok(OFF.to_owned()) };
     primary_of(server, &group).await?;
     let behind = named(&secondaries(server, &group).await?, |one| !one.healthy);
@@ -115,7 +115,7 @@ pub(super) async fn read(server: &Server<MsSql>) -> Answer<String> {
 }
 
 /// It asks nothing of the secondaries: a rollback must not wait for one that is away.
-pub(super) async fn leave(server: &Server<MsSql>, work: &Work) -> Answer<String> {
+pub(super) async fn leave(server: &AdminServer<MsSql>, work: &Work) -> Answer<String> {
     let Some(group) = group_of(server).await? else { return Ok(String::new()) };
     primary_of(server, &group).await?;
     let all = secondaries(server, &group).await?;
@@ -146,7 +146,7 @@ impl SqlServer {
         }
     }
 
-    pub(super) async fn check_group(&self, server: &Server<MsSql>) -> Answer<String> {
+    pub(super) async fn check_group(&self, server: &AdminServer<MsSql>) -> Answer<String> {
         let Some(group) = group_of(server).await? else {
             return Ok(format!("{} is in no availability group, and will join none", server.name));
         };
@@ -175,7 +175,7 @@ impl SqlServer {
     }
 
     /// Seeding goes on after it has returned.
-    pub(super) async fn join_group(&self, server: &Server<MsSql>, work: &Work) -> Answer<String> {
+    pub(super) async fn join_group(&self, server: &AdminServer<MsSql>, work: &Work) -> Answer<String> {
         if group_of(server).await?.is_some() {
             notes::delete::<Left>(server).await?;
             return Ok(String::new());

@@ -5,7 +5,7 @@ use super::{
     OFF, ON,
     notes::{self, Note},
 };
-use crate::{Answer, advisory::ledger::Server};
+use crate::{Answer, advisory::fencing_table::AdminServer};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::cluster::ServerSetting;
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,7 @@ struct Job {
     runs: bool,
 }
 
-async fn all(server: &Server<MsSql>) -> Answer<Vec<Job>> {
+async fn all(server: &AdminServer<MsSql>) -> Answer<Vec<Job>> {
     let query = JOBS.replace("{runs}", &format!("{RUNS} and {SERVICE_RUNS}"));
     let rows = server.session.texts::<4>(&query.replace("{database}", &literal(&server.name))).await?;
     let job =
@@ -54,7 +54,7 @@ async fn all(server: &Server<MsSql>) -> Answer<Vec<Job>> {
 }
 
 /// A job that was deleted meanwhile is passed over.
-async fn set(server: &Server<MsSql>, id: &str, enabled: bool) -> Answer<()> {
+async fn set(server: &AdminServer<MsSql>, id: &str, enabled: bool) -> Answer<()> {
     let (id, enabled) = (literal(id), u8::from(enabled));
     let update = format!(
         "if exists (select 1 from msdb.dbo.sysjobs where job_id = {id}) \
@@ -68,7 +68,7 @@ fn listed<'a>(names: impl Iterator<Item = &'a String>) -> String {
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
-pub(super) async fn read(server: &Server<MsSql>) -> Answer<String> {
+pub(super) async fn read(server: &AdminServer<MsSql>) -> Answer<String> {
     if notes::load::<Disabled>(server, None).await?.is_none() {
         return Ok(ON.to_owned());
     }
@@ -80,12 +80,12 @@ pub(super) async fn read(server: &Server<MsSql>) -> Answer<String> {
     Ok(format!("enabled or running for {}", listed(active.iter().map(|job| &job.name))))
 }
 
-pub(super) async fn check(server: &Server<MsSql>) -> Answer<String> {
+pub(super) async fn check(server: &AdminServer<MsSql>) -> Answer<String> {
     let jobs = all(server).await?;
     Ok(format!("jobs to disable: {}", listed(jobs.iter().filter(|job| job.enabled).map(|job| &job.name))))
 }
 
-pub(super) async fn disable(server: &Server<MsSql>, work: &Work) -> Answer<String> {
+pub(super) async fn disable(server: &AdminServer<MsSql>, work: &Work) -> Answer<String> {
     let mut note: Disabled = notes::load(server, Some(work)).await?.unwrap_or_default();
     note.0.extend(all(server).await?.into_iter().filter(|job| job.enabled).map(|job| (job.id, job.name)));
     notes::save(server, work, &note).await?;
@@ -95,7 +95,7 @@ pub(super) async fn disable(server: &Server<MsSql>, work: &Work) -> Answer<Strin
     Ok(format!("jobs disabled: {}", listed(note.0.values())))
 }
 
-pub(super) async fn enable(server: &Server<MsSql>, work: &Work) -> Answer<String> {
+pub(super) async fn enable(server: &AdminServer<MsSql>, work: &Work) -> Answer<String> {
     let note: Disabled = notes::load(server, Some(work)).await?.unwrap_or_default();
     for id in note.0.keys() {
         set(server, id, true).await?;

@@ -12,7 +12,7 @@ mod self_test;
 pub(super) use group::require_primary;
 pub(super) use self_test::{Switches, unpublish};
 
-use super::{Found, SqlServer, session::Session, strangers::JOB};
+use super::{Found, SqlServer, session::SqlServerSession, unknown_clients::JOB};
 use crate::{
     Answer, DatabaseCode, Refusal, ServerSettings, acts::Reach as _, lockout::sessions::DatabaseSession,
     shared::purpose::Purpose,
@@ -32,7 +32,7 @@ fn refuse(text: impl Into<String>) -> Refusal {
 }
 
 /// What replication and availability groups call the server.
-async fn server_name(session: &Session) -> Answer<String> {
+async fn server_name(session: &SqlServerSession) -> Answer<String> {
     session.value("select convert(nvarchar(256), @@servername)").await
 }
 

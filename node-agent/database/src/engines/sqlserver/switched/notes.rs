@@ -4,7 +4,7 @@
 use super::{super::MsSql, refuse};
 use crate::{
     Answer,
-    advisory::ledger::Server,
+    advisory::fencing_table::AdminServer,
     engines::sqlserver::{sql::literal, tables::upsert},
 };
 use lockkeeper_agent::host::Work;
@@ -22,7 +22,7 @@ pub(super) trait Note: Serialize + DeserializeOwned + Sync {
     const OF: ServerSetting;
 }
 
-fn row<N: Note>(server: &Server<MsSql>) -> String {
+fn row<N: Note>(server: &AdminServer<MsSql>) -> String {
     let (name, setting) = (literal(&server.name), literal(N::OF.as_str()));
     format!("from lockkeeper.dbo.switched_1 where name = {name} and setting = {setting}")
 }
@@ -31,12 +31,12 @@ fn rollout(work: &Work) -> String {
     format!("{}/{}", work.cluster.0, work.rollout.0)
 }
 
-async fn made(server: &Server<MsSql>) -> Answer<bool> {
+async fn made(server: &AdminServer<MsSql>) -> Answer<bool> {
     Ok(server.session.value(MADE).await? == "1")
 }
 
 /// With a `work`, only a note of its rollout: what an earlier one left has been dealt with by a person.
-pub(super) async fn load<N: Note>(server: &Server<MsSql>, work: Option<&Work>) -> Answer<Option<N>> {
+pub(super) async fn load<N: Note>(server: &AdminServer<MsSql>, work: Option<&Work>) -> Answer<Option<N>> {
     if !made(server).await? {
         return Ok(None);
     }
@@ -48,9 +48,9 @@ pub(super) async fn load<N: Note>(server: &Server<MsSql>, work: Option<&Work>) -
     })
 }
 
-pub(super) async fn save<N: Note>(server: &Server<MsSql>, work: &Work, note: &N) -> Answer<()> {
+pub(super) async fn save<N: Note>(server: &AdminServer<MsSql>, work: &Work, note: &N) -> Answer<()> {
     if !made(server).await? {
-        crate::engines::sqlserver::ledger::make_tables(&server.session).await?;
+        crate::engines::sqlserver::fencing_table::make_tables(&server.session).await?;
         server.session.run(TABLE).await?;
     }
     let note = serde_json::to_string(note).map_err(|error| refuse(error.to_string()))?;
@@ -59,7 +59,7 @@ pub(super) async fn save<N: Note>(server: &Server<MsSql>, work: &Work, note: &N)
     server.session.run(&upsert("switched_1", &key, &values)).await
 }
 
-pub(super) async fn delete<N: Note>(server: &Server<MsSql>) -> Answer<()> {
+pub(super) async fn delete<N: Note>(server: &AdminServer<MsSql>) -> Answer<()> {
     if !made(server).await? {
         return Ok(());
     }

@@ -7,7 +7,7 @@
 use super::{
     super::{
         Found, MsSql, SqlServer,
-        session::Session,
+        session::SqlServerSession,
         sql::{literal, name},
     },
     OFF, ON,
@@ -18,7 +18,7 @@ use super::{
     script::{Batch, Script},
     server_name,
 };
-use crate::{Answer, DatabaseCode, advisory::ledger::Server, shared::purpose::Purpose};
+use crate::{Answer, DatabaseCode, advisory::fencing_table::AdminServer, shared::purpose::Purpose};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{
     cluster::{DatabaseSpec, ServerSetting},
@@ -97,7 +97,7 @@ struct Site {
     adapter: SqlServer,
     found: Found,
     /// In its database.
-    session: Session,
+    session: SqlServerSession,
     /// What `:connect` may call it, in lower case.
     aliases: Vec<String>,
 }
@@ -112,7 +112,7 @@ impl Site {
     }
 
     /// With the options that sqlcmd has, which the procedures of replication expect.
-    async fn for_script(&self) -> Answer<Session> {
+    async fn for_script(&self) -> Answer<SqlServerSession> {
         let session = self.adapter.inside(&self.found, &self.adapter.spec.name, Purpose::Restore).await?;
         session.run("set xact_abort off; set lock_timeout -1; set quoted_identifier on").await?;
         Ok(session)
@@ -147,7 +147,7 @@ impl SqlServer {
     }
 }
 
-pub(super) async fn waits_for(server: &Server<MsSql>) -> Answer<Option<String>> {
+pub(super) async fn waits_for(server: &AdminServer<MsSql>) -> Answer<Option<String>> {
     let behind = notes::load::<Progress>(server, None).await?.unwrap_or_default().behind;
     Ok((!behind.is_empty())
         .then(|| format!("replication has not delivered everything to {}", behind.join(", "))))
@@ -158,7 +158,7 @@ impl Publications<'_> {
         [&self.publisher].into_iter().chain(&self.subscribers)
     }
 
-    const fn server(&self) -> &Server<MsSql> {
+    const fn server(&self) -> &AdminServer<MsSql> {
         &self.publisher.found.server
     }
 

@@ -4,7 +4,7 @@
 use super::{
     super::{
         SqlServer,
-        session::Session,
+        session::SqlServerSession,
         sql::{literal, name},
     },
     OFF, ON,
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Answer, ServerSettings as _,
     acts::Reach as _,
-    self_test::{Extras, Mask, Names, Outcome, Recorder, check, steps::Steps, unexpected},
+    self_test::{CheckOutcome, Extras, Mask, Recorder, ScratchNames, check, steps::Steps, unexpected},
     shared::purpose::Purpose,
 };
 use lockkeeper_agent::host::{Failure, Work};
@@ -90,12 +90,15 @@ exec sp_replicationdboption @dbname = {database}, @optname = N'publish', @value 
 fn filled(statements: &str, server: &str, database: &str) -> String {
     statements
         .replace("{database}", &literal(database))
-        .replace("{neighbour}", &literal(&Names::neighbour_of(database)))
+        .replace("{neighbour}", &literal(&ScratchNames::neighbour_of(database)))
         .replace("{server}", &literal(server))
 }
 
 /// Drops whatever a scratch database publishes, also at the distributor. A published database cannot be dropped.
-pub(in crate::engines::sqlserver) async fn unpublish(session: &Session, database: &str) -> Answer<()> {
+pub(in crate::engines::sqlserver) async fn unpublish(
+    session: &SqlServerSession,
+    database: &str,
+) -> Answer<()> {
     let published = format!(
         "select name as published from sys.databases where name = {} and (is_published = 1 or is_merge_published = 1)",
         literal(database)
@@ -116,7 +119,7 @@ pub(in crate::engines::sqlserver) async fn unpublish(session: &Session, database
 pub(crate) struct Switches<'a> {
     /// Of the scratch database.
     pub adapter: &'a SqlServer,
-    pub names: &'a Names,
+    pub names: &'a ScratchNames,
     pub extras: Extras,
 }
 
@@ -126,7 +129,7 @@ impl Switches<'_> {
             let kind = KINDS.iter().find(|kind| kind.check == check);
             // If the server cannot be asked, the check itself fails for that reason.
             if let Ok(Some(why)) = self.lacks(kind.is_some()).await {
-                recorder.skip(check, Outcome::NotTried, why);
+                recorder.skip(check, CheckOutcome::NotTried, why);
                 continue;
             }
             let tried = async {
@@ -143,17 +146,17 @@ impl Switches<'_> {
         }
     }
 
-    async fn master(&self) -> Answer<Session> {
+    async fn master(&self) -> Answer<SqlServerSession> {
         Ok(self.adapter.server(Purpose::Restore).await?.server.session)
     }
 
-    async fn inside(&self, database: &str) -> Answer<Session> {
+    async fn inside(&self, database: &str) -> Answer<SqlServerSession> {
         self.adapter.inside(&self.adapter.find().await?, database, Purpose::Restore).await
     }
 
     /// Each check has a rollout of its own, so that it finds no note of one that has failed.
     fn work(&self, rollout: u64) -> Work {
-        Work { rollout: RolloutId(rollout), ..Steps::new(self.adapter, self.names).work(Action::ShutDoor) }
+        Work { rollout: RolloutId(rollout), ..Steps::new(self.adapter, self.names).work(Action::LockOut) }
     }
 
     /// What the server lacks for a check. The self-test sets up neither.
@@ -289,11 +292,11 @@ fn write(file: &Path, text: &str) -> Answer<()> {
 }
 
 /// What [`STEP`] has written last.
-async fn progress(scratch: &Session) -> Answer<String> {
+async fn progress(scratch: &SqlServerSession) -> Answer<String> {
     scratch.value("select version from self_test").await
 }
 
-async fn is_enabled(session: &Session, job: &str) -> Answer<bool> {
+async fn is_enabled(session: &SqlServerSession, job: &str) -> Answer<bool> {
     let ask = format!("select convert(nvarchar(1), enabled) from msdb.dbo.sysjobs where name = {job}");
     Ok(session.value(&ask).await? == "1")
 }

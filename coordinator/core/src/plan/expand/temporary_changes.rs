@@ -1,0 +1,72 @@
+//! Under which key a step owes something, or gives it back, and on which ways.
+
+use super::{Expansion, Frame};
+use crate::{
+    ids::MemberName,
+    plan::{Action, ActionKind, ChangeKey, Direction, Target},
+    profile::{
+        Profile,
+        model::{StepTemplate, With},
+    },
+};
+
+/// Whether a step has a place on a way. What is changed only when the database is upgraded is given back by the restore: the way
+/// back before the point of no return finds it as it was.
+pub(super) fn belongs(step: &StepTemplate, way: Direction, profile: &Profile) -> bool {
+    let With::Setting(name) = &step.with else { return true };
+    let steps = profile.stages.iter().flat_map(|stage| &stage.steps);
+    let changes = |s: &StepTemplate| {
+        s.kind == ActionKind::ChangeSetting && matches!(&s.with, With::Setting(changed) if changed == name)
+    };
+    way != Direction::Undo || steps.take_while(|s| s.kind != ActionKind::UpgradeDatabase).any(changes)
+}
+
+/// What an action on a member or a database owes, and what it settles. Those on balancers depend on how their server was
+/// found.
+pub(super) fn keys(action: &Action, target: &Target) -> (Option<ChangeKey>, Option<ChangeKey>) {
+    let key = |what: &str| {
+        let place = match target {
+            Target::Member(member) | Target::Balancer(_, member) => member.as_str(),
+            Target::Database(database) => database.as_str(),
+            Target::Maintenance(balancer) => balancer.as_str(),
+        };
+        Some(ChangeKey(format!("{place}/{what}")))
+    };
+    match action {
+        Action::StopService(_) => (key("service"), None),
+        Action::StartService(_) => (None, key("service")),
+        Action::LockOut(_) => (key("door"), None),
+        Action::Unlock(_) => (None, key("door")),
+        Action::ChangeSetting(setting) => (key(setting.name.as_str()), None),
+        Action::RestoreSetting(setting) | Action::KeepSetting(setting) => (None, key(setting.name.as_str())),
+        _ => (None, None),
+    }
+}
+
+impl Expansion<'_> {
+    /// What has to be owed still for a step of the way back to be taken, where that is not what it gives back itself.
+    pub(super) fn while_changed(
+        &self,
+        frame: &Frame<'_>,
+        target: &Target,
+        member: Option<&MemberName>,
+    ) -> Option<ChangeKey> {
+        let prepares = matches!(frame.template.kind, ActionKind::Prove | ActionKind::Run);
+        let Some(member) = member else {
+            // At a database it is done behind the shut door.
+            let Target::Database(database) = target else { return None };
+            return (frame.way == Direction::Undo && prepares).then(|| ChangeKey(format!("{database}/door")));
+        };
+        if self.rolls_back(frame) {
+            // Owed from before a member is stopped until after it is proven: its place in its first balancer.
+            let mut balancers = self.input.cluster.balancers.iter();
+            return balancers
+                .find(|(_, spec)| spec.servers.contains_key(member))
+                .map(|(name, _)| ChangeKey(format!("{name}/{member}")))
+                .or_else(|| Some(ChangeKey(format!("{member}/service"))));
+        }
+        // What stands beside a start prepares it, and is taken with it.
+        let starts = frame.stage.steps.iter().any(|step| step.kind == ActionKind::StartService);
+        (frame.way == Direction::Undo && prepares && starts).then(|| ChangeKey(format!("{member}/service")))
+    }
+}
