@@ -36,25 +36,19 @@ use std::{future::Future, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
 use tower::util::option_layer;
 
-/// What a voter's coordinator is made of.
 pub struct CoordinatorParts {
-    /// This node.
     pub me: MemberName,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
     /// Its build, for `status` and for features.
     pub agent_version: String,
     /// Its open store, whose marker was checked against the identity.
     pub store: Store,
-    /// Election and snapshot figures.
     pub tuning: Tuning,
-    /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
     /// Looks at this host.
     pub observer: Arc<dyn Observer>,
     /// Sends test notices; none in simulations and benchmarks.
     pub messenger: Option<Arc<dyn Messenger>>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// Who is who on the local socket.
     pub local: LocalRights,
@@ -68,13 +62,11 @@ pub struct CoordinatorParts {
     pub scope: Option<ScopeLayer>,
 }
 
-/// A running coordinator.
 pub struct Coordinator {
     /// The Raft node, for benchmarks and the store's fatal errors.
     pub raft: RaftHandle,
     /// The group, for the agent.
     pub group: Arc<LocalGroup>,
-    /// What the services need.
     pub api: Api,
     /// Why peers will not hear this node any more: another agent has its name.
     pub rival: watch::Receiver<Option<String>>,

@@ -67,7 +67,7 @@ pub const JOIN_TOKEN_MAX: Millis = Millis::from_secs(24 * 3600);
 /// Addresses told to those who join and to operators: one per voter of the largest group.
 pub const ADDRESSES_TOLD: usize = 5;
 
-/// How long a session of nobody's must stay to count: the door would wait for it.
+/// How long an unknown client's session must last to be reported: the lockout would wait for it.
 pub const UNKNOWN_CLIENT_STAYS: Millis = Millis(3_000);
 
 /// Members that try the login of an upgrade at once. Each takes two sessions of a server that has users, and often only a hundred.

@@ -236,7 +236,6 @@ pub fn before_start(config: &Config, member: &MemberName) -> Result<FactsQuery, 
     Ok(FactsQuery { version: Some(version), databases, ..FactsQuery::default() })
 }
 
-/// What plan is wished.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanRequest<'a> {
     /// How members pass.

@@ -14,7 +14,6 @@ const TICKS: u64 = 100;
 /// One process as the kernel describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
-    /// Its id.
     pub pid: u32,
     /// State letter; `Z` and `X` are gone.
     pub state: char,

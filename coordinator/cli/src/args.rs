@@ -244,7 +244,6 @@ pub fn target_text() -> impl TypedValueParser<Value = String> {
     NonEmptyStringValueParser::new().map(version_text)
 }
 
-/// Parses the value of `--to`.
 pub fn target_version(typed: &str) -> Result<Version, VersionError> {
     version_text(typed.to_owned()).parse()
 }

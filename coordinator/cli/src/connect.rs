@@ -65,7 +65,6 @@ pub struct Session {
 }
 
 impl Where {
-    /// The directory of contexts.
     pub fn directory(&self) -> Result<PathBuf, CliError> {
         match &self.contexts {
             Some(directory) => Ok(directory.clone()),
@@ -230,7 +229,6 @@ impl Session {
         self.dialer.as_ref().map(|dialer| Way::to(dialer, address))
     }
 
-    /// One view as JSON.
     pub async fn view(&self, kind: ViewKind, linearizable: bool) -> Result<String, CliError> {
         let what = match kind {
             ViewKind::Status => "read the status",

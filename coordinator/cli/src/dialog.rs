@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-/// So long a confirmation counts. One of an earlier night must not let a step pass.
+/// How long a confirmation is valid. One from an earlier rollout must not let a step pass.
 const CONFIRMED_FOR: Duration = Duration::from_secs(3600);
 /// Between two looks for the answer.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -31,7 +31,6 @@ const CONFIRMED: &str = "confirmed";
 const LOGIN: [(&str, &str); 3] =
     [("LOCKKEEPER_DATABASE", "database"), ("LOCKKEEPER_LOGIN", "login"), ("LOCKKEEPER_PASSWORD", "password")];
 
-/// The files of one host.
 pub struct Dialog(PathBuf);
 
 fn unwritten(path: &Path) -> impl Fn(io::Error) -> CliError {

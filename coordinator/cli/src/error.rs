@@ -12,58 +12,35 @@ use lockkeeper_core::{
 use lockkeeper_proto::transport::TransportError;
 use std::{borrow::Cow, io, path::PathBuf, time::Duration};
 
-/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     /// Nothing says where the cluster is.
     #[error("no cluster found on this machine: no agent socket at {}, no context in {}", socket.display(), contexts.display())]
-    NoWay {
-        /// Where the socket would be.
-        socket: PathBuf,
-        /// Where contexts would be.
-        contexts: PathBuf,
-    },
+    NoWay { socket: PathBuf, contexts: PathBuf },
     /// The context's certificate has ended, and was not renewed.
     #[error(
         "the certificate of {name} expired {ago} ago ({why}); as root on any node, run: lockkeeper operator renew {name}"
     )]
     Expired {
-        /// Whose.
         name: String,
         /// For people.
         ago: String,
-        /// Why it was not renewed.
         why: String,
     },
     /// The log has no such person, certificate or link.
     #[error("{0}")]
     NotListed(String),
-    /// Input for `trial --local` that cannot be used.
     #[error("cannot start the trial: {0}")]
     LocalTrial(String),
-    /// Input for `self-test` that cannot be used.
     #[error("cannot start the self-test: {0}")]
     SelfTest(String),
-    /// More than one context, and none was named.
     #[error("{} holds contexts of several clusters: {names}", contexts.display())]
-    Ambiguous {
-        /// Where they are.
-        contexts: PathBuf,
-        /// Their names.
-        names: String,
-    },
-    /// The named context is not there.
+    Ambiguous { contexts: PathBuf, names: String },
     #[error("there is no context {name}: {} does not exist", path.display())]
-    NoContext {
-        /// As it was given.
-        name: String,
-        /// The file looked for.
-        path: PathBuf,
-    },
+    NoContext { name: String, path: PathBuf },
     /// No agent gave an answer.
     #[error("cannot {what}: {}{}", tried.join("; "), open(*seen_by))]
     NoAnswer {
-        /// What was asked.
         what: &'static str,
         /// Each way with its reason.
         tried: Vec<String>,
@@ -76,102 +53,54 @@ pub enum CliError {
     },
     /// An agent answered with an error.
     #[error("cannot {what}: {text}")]
-    Answered {
-        /// What was asked.
-        what: &'static str,
-        /// Its code.
-        code: Option<String>,
-        /// Its words.
-        text: String,
-    },
-    /// An answer this build does not understand.
+    Answered { what: &'static str, code: Option<String>, text: String },
     #[error("the agent's answer to {what:?} cannot be read: {reason}")]
-    BadAnswer {
-        /// What was asked.
-        what: &'static str,
-        /// Why not.
-        reason: String,
-    },
-    /// A file could not be read.
+    BadAnswer { what: &'static str, reason: String },
     #[error("cannot read {}", path.display())]
     Read {
-        /// Which.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: io::Error,
     },
     /// A file in another encoding, or no text at all.
     #[error("{}: {why}", path.display())]
     NotText {
-        /// Which.
         path: PathBuf,
         /// What it is, or where.
         why: NotText,
     },
-    /// A file could not be written.
     #[error("cannot write {}", path.display())]
     Write {
-        /// Which.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: io::Error,
     },
-    /// Something else is there already.
     #[error("{} already exists with different content", path.display())]
-    Exists {
-        /// Which file.
-        path: PathBuf,
-    },
+    Exists { path: PathBuf },
     /// A file larger than any honest one.
     #[error("{} has more than {limit} bytes", path.display())]
-    TooLarge {
-        /// Which.
-        path: PathBuf,
-        /// The limit.
-        limit: u64,
-    },
+    TooLarge { path: PathBuf, limit: u64 },
     /// Nobody can be asked, and `--yes` was not given.
     #[error("cannot ask for confirmation without a terminal; nothing was changed")]
     NeedsYes,
-    /// The person said no.
     #[error("not confirmed: nothing was changed")]
     Declined,
-    /// Neither a code with a page nor a step's number.
     #[error("{0:?} is neither a known error code nor a step number")]
     UnknownCode(String),
-    /// There was never a rollout.
     #[error("there has been no rollout yet")]
     NoRollout,
-    /// The rollout has no such step.
     #[error("{whose} has no step {step}; it has the steps 1 to {last}")]
-    NoStep {
-        /// Which rollout or plan.
-        whose: String,
-        /// Asked for.
-        step: u32,
-        /// The highest number.
-        last: u32,
-    },
+    NoStep { whose: String, step: u32, last: u32 },
     /// Following ended because nobody answered.
     #[error("no agent has answered for {} s; the rollout continues without this command", silence.as_secs())]
-    LostSight {
-        /// For how long.
-        silence: Duration,
-    },
-    /// Without a home directory there is no place for contexts.
+    LostSight { silence: Duration },
     #[error("this user has no home directory, so there is no place for contexts")]
     NoHome,
-    /// The output could not be written.
     #[error("cannot write the output")]
     Output(#[source] io::Error),
-    /// The process could not be set up.
     #[error("cannot {action}")]
     Start {
-        /// What was attempted.
         action: &'static str,
-        /// What the system said.
         #[source]
         source: io::Error,
     },
@@ -188,57 +117,36 @@ pub enum CliError {
     /// Something on this machine.
     #[error("{}", output::plain(&.0.message()))]
     Host(Failure),
-    /// The command needs an approver's certificate of this node's cluster.
     #[error("this needs --context with the certificate of an approver of cluster {cluster}: {why}")]
-    NoApprover {
-        /// The node's cluster.
-        cluster: ClusterId,
-        /// What is wrong with the one given.
-        why: String,
-    },
+    NoApprover { cluster: ClusterId, why: String },
     /// This node stands in quarantine.
     #[error("{text}")]
     Quarantined {
         /// The reason's code.
         code: &'static str,
-        /// The reason.
         text: String,
     },
     /// Clones on which nothing may be rehearsed, or nothing was.
     #[error("cannot rehearse on these clones: {0}")]
     Clones(String),
-    /// Setting up hosts.
     #[error("{text}")]
     Setup {
-        /// Its code.
         code: &'static str,
         /// Host, what was tried and what was found; one line for each host.
         text: String,
     },
-    /// There is no log store where one should be.
     #[error("there is no log store at {}", path.display())]
-    NoStore {
-        /// Where it should be.
-        path: PathBuf,
-    },
-    /// The log store cannot be read.
+    NoStore { path: PathBuf },
     #[error("the log store {} cannot be read: {reason}", path.display())]
-    StoreUnread {
-        /// Which.
-        path: PathBuf,
-        /// Why, with its causes.
-        reason: String,
-    },
+    StoreUnread { path: PathBuf, reason: String },
     /// The survivors named are not what this node knows.
     #[error("{0}")]
     NotASurvivor(String),
     /// Another survivor has, or may have, the longer log.
     #[error("{0}")]
     LongerLog(String),
-    /// The survivors can still decide.
     #[error("the survivors still form a quorum: no recovery is needed")]
     StillQuorum,
-    /// The state does not allow it.
     #[error("cannot recover: {0}")]
     CannotRecover(String),
     /// The audit's chain is broken, or two do not fit together.
@@ -246,7 +154,6 @@ pub enum CliError {
     Audit {
         /// An agent, a file or a data directory.
         whose: String,
-        /// Its code.
         code: &'static str,
         /// Where and how.
         text: String,
@@ -256,47 +163,32 @@ pub enum CliError {
     Record {
         /// An agent, a file or a data directory.
         whose: String,
-        /// Its code.
         code: &'static str,
         /// What and where.
         text: String,
     },
-    /// A data directory that cannot be read from outside.
     #[error("cannot read the store in {}: {reason}", path.display())]
-    Data {
-        /// The directory.
-        path: PathBuf,
-        /// Why not.
-        reason: String,
-    },
+    Data { path: PathBuf, reason: String },
     /// No step waits for a person here, or another one does already.
     #[error("{0}")]
     NotAsked(&'static str),
-    /// The person who was asked could not do it.
     #[error("the manual step was reported as failed: {0}")]
     FailedByHand(String),
-    /// A unit of this host.
     #[error(transparent)]
     Unit(#[from] UnitError),
     /// The agent was restarted and does not take part in the group.
     #[error("{0}")]
     NotBack(String),
-    /// Certificates and their files.
     #[error(transparent)]
     Pki(#[from] PkiError),
-    /// A join token's text.
     #[error(transparent)]
     Token(#[from] TokenError),
-    /// Joining.
     #[error(transparent)]
     Enrol(#[from] EnrolError),
-    /// This node's identity.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// This node's files, or the agent.
     #[error(transparent)]
     Node(Box<NodeError>),
-    /// Our own certificate, or the way to an agent.
     #[error(transparent)]
     Transport(#[from] TransportError),
 }
@@ -367,7 +259,6 @@ impl CliError {
         }
     }
 
-    /// The exit code.
     pub fn exit(&self) -> Exit {
         match self {
             CliError::NeedsYes => Exit::Usage,

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-/// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// Done, or nothing to do.
@@ -17,14 +16,12 @@ pub enum Exit {
     Rejected,
     /// The rollout halted and needs a person.
     Halted,
-    /// The command line itself is wrong.
     Usage,
     /// Ctrl-C: only the watching ended.
     Interrupted,
 }
 
 impl Exit {
-    /// The number.
     pub const fn code(self) -> u8 {
         match self {
             Exit::Done => 0,

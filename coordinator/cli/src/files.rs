@@ -15,12 +15,10 @@ pub const TEXT_BYTES_MAX: u64 = 16 << 20;
 /// The mode of a file that may hold a secret, or what a command or a database server printed.
 pub const PRIVATE: u32 = 0o600;
 
-/// What to do when the target is there already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Existing {
     /// Refuse, unless it holds the very same bytes.
     Keep,
-    /// Replace it.
     Replace,
 }
 

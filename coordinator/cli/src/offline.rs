@@ -15,10 +15,8 @@ use std::{
     time::UNIX_EPOCH,
 };
 
-/// Where the state comes from.
 #[derive(Debug, Clone, Serialize)]
 pub struct StateSource {
-    /// The data directory.
     pub data: PathBuf,
     /// The node's name, by its identity file; empty if that cannot be read.
     pub node: String,
@@ -34,7 +32,6 @@ pub struct StateSource {
 
 /// The state in one data directory, at both lengths of its log.
 pub struct OfflineState {
-    /// Where it comes from.
     pub source: StateSource,
     /// Known to be committed.
     pub committed: Arc<State>,
@@ -59,7 +56,7 @@ pub fn read(data: &Path) -> Result<OfflineState, CliError> {
     };
     let committed = state(Upto::Committed)?;
     let last = state(Upto::Last)?;
-    // The identity is for people here; a damaged one must not hide what is owed.
+    // The identity is only displayed here; a damaged one must not hide the changes to be reverted.
     let node = std::fs::read(data.join("identity"))
         .ok()
         .and_then(|bytes| stored::from_bytes(&bytes).ok())

@@ -17,7 +17,6 @@ pub fn divert(on: bool) {
     DIVERTED.store(on, Ordering::Relaxed);
 }
 
-/// How to write for whoever reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Style {
     /// Stdout is a terminal: a person looks.

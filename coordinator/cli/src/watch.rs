@@ -33,7 +33,6 @@ pub const SILENCE_MAX: Duration = Duration::from_secs(900);
 /// Views under way to the screen; a slow terminal shows the newest later, it does not fill memory.
 const QUEUE: usize = 16;
 
-/// What following brings.
 #[derive(Debug)]
 pub enum Update {
     /// A view, not older than the one before, and its JSON as it came.
@@ -44,7 +43,6 @@ pub enum Update {
     End(CliError),
 }
 
-/// A running watch; dropped, it ends.
 pub struct RolloutWatch {
     updates: mpsc::Receiver<Update>,
     task: AbortHandle,

@@ -1,5 +1,5 @@
-//! `lockkeeper demo` as a user runs it: plain and with every fault, judged by its own report and by an oracle
-//! that links nothing of Lockkeeper. Two demos at a time: more would starve each other on two cores.
+//! `lockkeeper demo` as a user runs it: plain and with every fault, checked by its own report and by an oracle that
+//! links nothing of Lockkeeper. Two demos at a time: more would starve each other on two cores.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails, helpers included")]
 

@@ -34,24 +34,15 @@ pub const OPERATOR: &str = "olga";
 /// Who approves it: somebody else.
 pub const APPROVER: &str = "rita";
 
-/// The agents and how they are started.
 #[derive(Clone)]
 pub struct Agents<'a> {
-    /// Where their files are.
     pub layout: &'a Layout,
-    /// Who listens where.
     pub seats: &'a [Seat],
-    /// This program.
     pub program: &'a PathBuf,
-    /// Where they are kept.
     pub processes: &'a Processes,
-    /// Who types.
     pub typist: &'a Typist<'a>,
-    /// What is told.
     pub say: &'a dyn Say,
-    /// How they are reached.
     pub connect: Connect,
-    /// The fault that will be injected.
     pub fault: crate::fault::FaultKind,
 }
 

@@ -5,10 +5,8 @@ use super::{fault::FaultKind, layout::Layout};
 use lockkeeper_core::{ids::MemberName, version::Version};
 use std::{fmt::Write as _, net::SocketAddr, path::Path};
 
-/// The demo's cluster, by name.
 pub const CLUSTER: &str = "demo";
 
-/// The backend's name at the balancer.
 pub const BACKEND: &str = "front";
 
 /// How long every proof must hold without a break. A product's is longer; here it is watched.
@@ -17,7 +15,6 @@ pub const SETTLE_MS: u64 = 300;
 /// Where one member listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seat {
-    /// The member.
     pub member: MemberName,
     /// Its agent.
     pub agent: SocketAddr,
@@ -27,7 +24,6 @@ pub struct Seat {
     pub app: SocketAddr,
 }
 
-/// The versions of the demo's upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versions {
     /// Installed at first.
@@ -51,7 +47,6 @@ pub fn serve(program: &Path, release: &str, listen: &str, name: &str, log: &str)
     std::iter::once(program.as_str()).chain(words).chain(["--log", log]).map(str::to_owned).collect()
 }
 
-/// `cluster.toml`.
 pub fn cluster(layout: &Layout, seats: &[Seat], program: &Path, fault: FaultKind) -> String {
     // Whoever watches does not want to wait for the usual 10 s. A takeover needs a rollout that waits for its operator.
     let (lost_after, on_failure) = if fault.hits_upgrader() { ("2s", "halt") } else { ("10s", "rollback") };

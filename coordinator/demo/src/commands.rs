@@ -17,7 +17,6 @@ pub struct Typist<'a> {
 }
 
 impl<'a> Typist<'a> {
-    /// Types in the layout's directory of operators.
     pub fn new(program: PathBuf, layout: &Layout, say: &'a dyn Say) -> Self {
         Self { program, home: layout.operator(), say }
     }

@@ -45,7 +45,6 @@ pub struct CopyReport {
 }
 
 impl CopyReport {
-    /// Why this is no success.
     pub fn shortcomings(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut note = |wrong: bool, text: String| all.extend(wrong.then_some(text));

@@ -71,8 +71,8 @@ impl FaultKind {
         }
     }
 
-    /// Whether the first migration stays in its middle until its member is shut out. It ends after 1.35 s of work, and nothing
-    /// stops that of a member that is merely cut off, while giving it up takes as long as the machine is busy.
+    /// Whether the first migration pauses half-way until its member is locked out. It ends after 1.35 s of work, even on a
+    /// member that is cut off, while giving up on that member takes longer on a busy machine.
     pub const fn holds_migration(self) -> bool {
         match self {
             FaultKind::Partition => true,
@@ -86,7 +86,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether the upgrader that was struck must have tried to write after it was shut out.
+    /// Whether the upgrader that was struck must have tried to write after it was locked out.
     pub const fn writes_late(self) -> bool {
         match self {
             FaultKind::PauseUpgrader | FaultKind::Partition => true,
@@ -103,7 +103,6 @@ impl FaultKind {
 /// What was done, and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FaultReport {
-    /// What.
     pub kind: FaultKind,
     /// To whose agent.
     pub victim: Option<MemberName>,
@@ -113,7 +112,6 @@ pub struct FaultReport {
     pub during_step: Option<String>,
     /// When it was over.
     pub cleared_at: Option<u64>,
-    /// What came of it.
     pub effect: String,
     /// Whether it landed while the upgrade had begun and not ended; without a fault nothing had to.
     pub landed: bool,
@@ -122,7 +120,6 @@ pub struct FaultReport {
 }
 
 impl FaultReport {
-    /// Nothing was done.
     pub fn nothing() -> Self {
         Self::of(FaultKind::None, "nothing was done")
     }

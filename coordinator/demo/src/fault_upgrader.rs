@@ -20,7 +20,8 @@ use std::time::Duration;
 /// For a view to show the step that was struck; they come a few times a second.
 const SHOWN: Duration = Duration::from_secs(10);
 
-/// For the holder to be given up, shut out and judged: 2 s of silence, the proof, and a machine that is busy.
+/// Time to give up on the migrating node, lock it out and check the schema: 2 s of silence, the verification of the
+/// lockout, and a margin for a busy machine.
 const LOCKED_OUT: Duration = Duration::from_secs(60);
 
 /// The demo's only database.
@@ -130,13 +131,14 @@ impl Nemesis<'_> {
         let _absent = std::fs::remove_file(self.agents.layout.held_migration());
     }
 
-    /// The upgrade step, as soon as a view shows it: views are looked at a few times a second and lag behind the blow. The
-    /// step stays assigned until the holder counts as lost, then it has failed, and nobody else gets it before the takeover.
+    /// The upgrade step, as soon as a view shows it: views are polled a few times a second and lag behind the fault. The
+    /// step stays assigned until the migrating node counts as lost; then it has failed, and nobody else gets it before the
+    /// takeover.
     async fn step_under_way(&self) -> Option<String> {
         self.until_shown(SHOWN, upgrading).await
     }
 
-    /// Waits until the rollout is halted and the holder's grant is closed; answers that grant.
+    /// Waits until the rollout is halted and the migration attempt is closed; returns that attempt.
     async fn until_closed(&self) -> anyhow::Result<GrantView> {
         let closed = |view: &StatusView| {
             let rollout = view.rollout.as_ref().filter(|rollout| rollout.state == RolloutState::Halted)?;

@@ -44,17 +44,11 @@ const RATE: &str = "120";
 /// Requests that must have ended before the upgrade begins, so that the picture shows what was before.
 const WARM_UP_REQUESTS: usize = 60;
 
-/// The installed system.
 pub struct InstalledSystem<'a> {
-    /// Where everything lies.
     pub layout: &'a Layout,
-    /// Members.
     pub seats: &'a [Seat],
-    /// Its versions.
     pub versions: &'a Versions,
-    /// This program.
     pub program: &'a PathBuf,
-    /// Where processes are kept.
     pub processes: &'a Processes,
     /// Where users connect.
     pub front: SocketAddr,

@@ -71,7 +71,6 @@ impl Layout {
         self.db().join("current")
     }
 
-    /// Backup sets.
     pub fn backups(&self) -> PathBuf {
         self.root.join("backups")
     }
@@ -101,22 +100,18 @@ impl Layout {
         self.root.join("agents").join(member.as_str())
     }
 
-    /// Its settings.
     pub fn agent_config(&self, member: &MemberName) -> PathBuf {
         self.agent(member).join("agent.toml")
     }
 
-    /// Its data.
     pub fn agent_data(&self, member: &MemberName) -> PathBuf {
         self.agent(member).join("data")
     }
 
-    /// Its log.
     pub fn agent_log(&self, member: &MemberName) -> PathBuf {
         self.agent(member).join("agent.log")
     }
 
-    /// Its socket.
     pub fn agent_socket(&self, member: &MemberName) -> PathBuf {
         self.sockets.join(format!("agent-{member}.sock"))
     }
@@ -126,12 +121,10 @@ impl Layout {
         self.root.join("copies").join(member.as_str())
     }
 
-    /// The copy's data.
     pub fn copy_data(&self, member: &MemberName) -> PathBuf {
         self.copy(member).join("data")
     }
 
-    /// The copy's socket.
     pub fn copy_socket(&self, member: &MemberName) -> PathBuf {
         self.sockets.join(format!("copy-{member}.sock"))
     }
@@ -146,17 +139,14 @@ impl Layout {
         self.operator().join(name)
     }
 
-    /// The balancer's runtime socket.
     pub fn balancer_socket(&self) -> PathBuf {
         self.sockets.join("balancer.sock")
     }
 
-    /// The balancer's log.
     pub fn balancer_log(&self) -> PathBuf {
         self.root.join("balancer.log")
     }
 
-    /// The client's log.
     pub fn client_log(&self) -> PathBuf {
         self.root.join("client.log")
     }
@@ -166,7 +156,6 @@ impl Layout {
         self.root.join(format!("app-{member}.log"))
     }
 
-    /// What was reported.
     pub fn result(&self) -> PathBuf {
         self.root.join("result.json")
     }

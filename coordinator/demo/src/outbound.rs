@@ -11,10 +11,8 @@ use tokio::net::TcpStream;
 /// The longest answer read, in bytes; the demo's answers have some hundred.
 const ANSWER_MAX: usize = 1024 * 1024;
 
-/// The sending half of an open connection.
 pub type Sender = SendRequest<Full<Bytes>>;
 
-/// Why no answer came.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// No connection: not a byte of the request was sent.

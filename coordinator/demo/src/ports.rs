@@ -37,7 +37,6 @@ impl Ports {
         Ok(Self(held))
     }
 
-    /// Where they are.
     pub fn addresses(&self) -> anyhow::Result<Vec<SocketAddr>> {
         self.0.iter().map(|socket| socket.local_addr().context("cannot read a port back")).collect()
     }

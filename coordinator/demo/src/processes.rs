@@ -34,11 +34,8 @@ const POLL: Duration = Duration::from_millis(10);
 pub enum ProcessRole {
     /// The client; it goes first, so that nothing it meets is our ending.
     Client,
-    /// A member's agent.
     Agent(MemberName),
-    /// A copy of a member's agent.
     Copy(MemberName),
-    /// The balancer.
     Balancer,
 }
 

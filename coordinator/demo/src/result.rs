@@ -18,7 +18,6 @@ use lockkeeper_core::{
 };
 use serde::Serialize;
 
-/// How a demo ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DemoOutcome {
@@ -34,16 +33,11 @@ pub enum DemoOutcome {
     Blocked,
 }
 
-/// The object.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DemoResult {
-    /// How it ended.
     pub state: DemoOutcome,
-    /// The members.
     pub members: Vec<MemberName>,
-    /// From this version.
     pub from: Version,
-    /// To this one.
     pub to: Version,
     /// Who upgraded the live database, by its audit.
     pub upgrader: Option<MemberName>,
@@ -55,11 +49,10 @@ pub struct DemoResult {
     pub attempts: u64,
     /// The tokens of the upgrades begun on the live database, in order.
     pub tokens: Vec<String>,
-    /// What an upgrader wrote, or tried to, after it was shut out.
+    /// What an upgrader wrote, or tried to, after it was locked out.
     pub late_writes: LateWrites,
     /// How often another agent came to lead while the rollout ran.
     pub leader_changes: u64,
-    /// The users' requests.
     pub requests: Requests,
     /// What Lockkeeper counted of the requests that the balancer held.
     pub hold: Option<lockkeeper_core::rollout::hold::HoldFigures>,
@@ -73,7 +66,7 @@ pub struct DemoResult {
     pub overhead_ratio: f64,
     /// Settings that were changed.
     pub changed: usize,
-    /// Those still owed.
+    /// Those still to be reverted.
     #[serde(rename = "owed")]
     pub temporary_changes: Vec<String>,
     /// Acknowledged or seeded notes that are not there.
@@ -82,13 +75,10 @@ pub struct DemoResult {
     pub why: Vec<String>,
     /// What was done to the agents.
     pub fault: FaultReport,
-    /// What was checked.
     pub invariants: CheckedInvariants,
 }
 
-/// What a result is made of.
 pub struct ResultParts<'a> {
-    /// The plan that was applied.
     pub plan: &'a Plan,
     /// The rollout's last view.
     pub rollout: &'a RolloutView,
@@ -100,9 +90,7 @@ pub struct ResultParts<'a> {
     pub tokens: Vec<String>,
     /// From the files that were cut off.
     pub late_writes: LateWrites,
-    /// What was done.
     pub fault: FaultReport,
-    /// What was checked.
     pub invariants: CheckedInvariants,
 }
 
@@ -120,7 +108,6 @@ impl DemoOutcome {
 }
 
 impl DemoResult {
-    /// Puts it together.
     pub fn new(told: ResultParts<'_>) -> Self {
         let ResultParts { plan, rollout, leads, figures, tokens, late_writes, fault, invariants } = told;
         let ended =
@@ -162,7 +149,6 @@ impl DemoResult {
         }
     }
 
-    /// Why this is no success; empty if it is one.
     pub fn shortcomings(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut note = |wrong: bool, text: String| all.extend(wrong.then_some(text));

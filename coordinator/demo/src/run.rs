@@ -1,6 +1,6 @@
 //! One demo from an empty directory to its report: a system is installed, Lockkeeper is put beside it, version 2.0 is
-//! planned, approved and applied by the commands an operator types, something may be broken on purpose, and everything
-//! is judged from what is left behind.
+//! planned, approved and applied by the commands an operator types, something may be broken on purpose, and the result
+//! is checked against what is left behind.
 
 use super::{
     agents::{APPROVER, Agents, OPERATOR},
@@ -49,12 +49,9 @@ const AFTERWARDS: Duration = Duration::from_millis(800);
 /// For agents to learn the end of the log; one that was paused or killed first has to find its leader.
 const CATCH_UP: Duration = Duration::from_secs(20);
 
-/// What is wished for.
 #[derive(Debug, Clone)]
 pub struct DemoOptions {
-    /// How many members.
     pub members: u16,
-    /// What is broken.
     pub fault: FaultKind,
     /// Where files stay.
     pub keep: Option<PathBuf>,
@@ -63,13 +60,11 @@ pub struct DemoOptions {
 /// A demo that came to its end, whatever it was.
 #[derive(Debug)]
 pub struct Finished {
-    /// The result.
     pub result: DemoResult,
     /// The report, for people.
     pub text: String,
 }
 
-/// How a demo was ended from outside.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted; everything it started was stopped")]
 pub struct Interrupted;

@@ -10,7 +10,6 @@ pub type Connect = fn(&Path) -> anyhow::Result<Box<dyn DemoSession>>;
 /// Ways to all agents of the group.
 #[async_trait(?Send)]
 pub trait DemoSession: Send + Sync {
-    /// A client for each of them.
     fn agents(&self) -> Vec<OperatorClient>;
 
     /// One view as JSON, from whichever agent answers.

@@ -22,9 +22,7 @@ const ANSWER: Duration = Duration::from_millis(900);
 pub struct Lead {
     /// When that was first heard, Unix milliseconds.
     pub at: u64,
-    /// In which term.
     pub term: u64,
-    /// Who.
     pub leader: String,
 }
 
@@ -70,7 +68,6 @@ impl DemoWatch {
     }
 }
 
-/// Reads who leads.
 #[derive(Clone)]
 pub struct Leaders(Arc<Shared>);
 

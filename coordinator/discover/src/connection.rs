@@ -54,7 +54,6 @@ pub struct Target {
     pub family: Option<Family>,
     /// The server as the application names it.
     pub host: String,
-    /// Its port.
     pub port: u16,
     /// Empty if unknown.
     pub name: String,

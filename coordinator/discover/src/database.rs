@@ -24,13 +24,10 @@ const NOT_RECOGNISED: &str =
 /// Questions to the application's database. Not `Debug`: they may come with a password.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Questions {
-    /// The server's protocol.
     pub family: Family,
-    /// Its port.
     pub port: u16,
     /// The name that leads to its container; empty if it has none.
     pub service: String,
-    /// The database.
     pub name: String,
     /// Statements that only read.
     pub sql: String,
@@ -45,9 +42,7 @@ pub struct ApplicationLogin {
     pub unit: String,
     /// The server, as it names it.
     pub host: String,
-    /// Its login.
     pub user: String,
-    /// Its password.
     pub password: String,
 }
 

@@ -45,7 +45,6 @@ pub struct Value {
     pub value: String,
     /// Where it came from, or what to fill in.
     pub source: String,
-    /// How certain it is.
     pub basis: Basis,
     /// It is guessed or missing, so its line is commented out.
     pub missing: bool,

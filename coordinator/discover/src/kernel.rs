@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// A socket, and a process that holds it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldSocket {
-    /// What it is for.
     pub role: SocketRole,
     /// The process's service; empty if it has none.
     pub unit: String,

@@ -11,7 +11,6 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// One product file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Product {
@@ -68,7 +67,6 @@ fn matches(patterns: &[String], text: &str) -> bool {
 }
 
 impl Product {
-    /// Reads a product file.
     pub fn read(text: &str) -> Result<Self, String> {
         let product: Self = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
         let Signs { program, python, node, package, image, war, file, config, table } = &product.recognise;

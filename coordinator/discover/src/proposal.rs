@@ -19,7 +19,6 @@ pub struct Proposal {
     pub(super) heading: String,
     pub(super) cluster: Draft,
     pub(super) hosts: Draft,
-    /// The names of the recognised products.
     pub products: Vec<String>,
     /// Creates Lockkeeper's login.
     pub sql: String,
@@ -90,12 +89,10 @@ fn is_value(text: &str) -> bool {
 }
 
 impl Proposal {
-    /// The text of `cluster.toml`.
     pub fn cluster_file(&self) -> String {
         format!("{}{}", self.heading, self.cluster.text())
     }
 
-    /// The text of `hosts.toml`.
     pub fn hosts_file(&self) -> String {
         self.hosts.text()
     }

@@ -23,7 +23,6 @@ const AGENT_PORT: u16 = 7440;
 pub struct Given {
     /// The application's service.
     pub unit: String,
-    /// Its database.
     pub database: Option<NamedDatabase>,
     /// The products to look for.
     pub products: Vec<Product>,
@@ -36,7 +35,6 @@ pub struct DiscoveredSite<'a> {
     pub(super) application: Application<'a>,
     /// The logins in its configuration, the most likely first.
     pub(super) logins: Vec<(Login, Origin<'a>)>,
-    /// Its database.
     pub target: Option<Target>,
     /// The products that are recognised. The first has the last word.
     pub(super) products: Vec<&'a Product>,

@@ -63,7 +63,6 @@ pub struct Arrival {
 /// What systemd says of one unit.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Unit {
-    /// With its suffix.
     pub id: String,
     /// Whether it has a valid file.
     pub is_loaded: bool,
@@ -71,7 +70,6 @@ pub struct Unit {
     pub is_active: bool,
     /// Whether it starts at a boot.
     pub is_enabled: bool,
-    /// Its file.
     pub file: String,
     /// Its last start command, with variables as they are written.
     pub words: Vec<String>,
@@ -102,11 +100,8 @@ pub struct Unit {
 /// A web server or balancer whose configuration can be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProxyKind {
-    /// HAProxy.
     Haproxy,
-    /// nginx.
     Nginx,
-    /// Apache.
     Apache,
 }
 
@@ -124,10 +119,8 @@ impl ProxyKind {
     }
 }
 
-/// One that runs.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Proxy {
-    /// Which program it is.
     pub kind: ProxyKind,
     /// The program and the options that address it; empty for the usual one.
     pub command: Vec<String>,
@@ -135,12 +128,9 @@ pub struct Proxy {
     pub text: String,
 }
 
-/// A package manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PackageKind {
-    /// dpkg.
     Deb,
-    /// rpm.
     Rpm,
 }
 
@@ -174,7 +164,6 @@ pub struct Packages {
     pub dbconfig: Option<Dbconfig>,
 }
 
-/// See [`Packages::dbconfig`].
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Dbconfig {
     /// The package's name there.
@@ -219,9 +208,7 @@ pub struct Installation {
 pub struct ClientSession {
     /// The client's address or name, and its port.
     pub client: String,
-    /// Its login.
     pub user: String,
-    /// Its database.
     pub database: String,
 }
 
@@ -234,16 +221,13 @@ pub struct DatabaseAnswers {
     pub rows: Vec<String>,
 }
 
-/// What an observation is about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
-    /// The host's addresses.
     Addresses,
     /// What systemd says.
     Units,
     /// The sockets, and which processes hold them.
     Sockets,
-    /// The containers, or some of them.
     Containers,
     /// The configuration of one that runs.
     Proxy(ProxyKind),
@@ -259,7 +243,6 @@ pub enum Subject {
     Name(String),
     /// The sessions of the server with this port.
     Sessions(u16),
-    /// The application's database.
     Database,
     /// What this server answers to requests.
     Responses(String),
@@ -268,9 +251,7 @@ pub enum Subject {
 /// An observation that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unknown {
-    /// What it was about.
     pub subject: Subject,
-    /// Why it failed.
     pub why: String,
 }
 

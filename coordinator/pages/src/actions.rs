@@ -105,7 +105,6 @@ pub(super) fn label(choice: &Choice) -> String {
 pub struct Visitor<'a> {
     /// What the agent knows.
     pub state: &'a State,
-    /// Who it is.
     pub actor: &'a Actor,
     /// Whether the agent reaches a quorum. Without one only logs can be read.
     pub quorum: bool,

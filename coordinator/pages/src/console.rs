@@ -28,7 +28,6 @@ const FORMER: usize = 20;
 /// Members named beside what users get.
 const MEMBERS_NAMED: usize = 3;
 
-/// What the page is made of.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Page {
     /// As `lockkeeper status` shows it.
@@ -39,9 +38,7 @@ pub struct Page {
     pub forecast_outage: u64,
     /// Whether requests wait while no member serves.
     pub holding: bool,
-    /// Its halts.
     pub halts: Vec<HaltView>,
-    /// Its failed attempts.
     pub failed_attempts: Vec<FailedAttempt>,
 }
 
@@ -184,7 +181,7 @@ fn users(page: &Page, rollout: &RolloutView) -> (Element, String) {
     (says("b", word).with("data-users", word), Vec::from_iter(named).join("; "))
 }
 
-/// The outage beside its forecast, progress, and whether there is a way back.
+/// The outage beside its forecast, progress, and whether a rollback is possible.
 fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
     let now = page.status.stamp.as_of;
     let fact = |name: &str, value: Element, more: String| {

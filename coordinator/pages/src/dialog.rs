@@ -31,35 +31,54 @@ const TABLES_SHOWN: usize = 15;
 #[serde(tag = "what", rename_all = "kebab-case")]
 pub enum Confirmation {
     /// Approves a plan, given as its file.
-    Approve { plan: String, reference: String },
+    Approve {
+        plan: String,
+        reference: String,
+    },
     /// Starts it.
-    Apply { plan: String },
+    Apply {
+        plan: String,
+    },
     /// Withdraws or rejects the submitted plan.
-    Withdraw { hash: PlanHash, reason: String },
+    Withdraw {
+        hash: PlanHash,
+        reason: String,
+    },
     /// Pauses before the next step.
-    Pause { reason: String },
-    /// Continues.
+    Pause {
+        reason: String,
+    },
     Resume,
     /// Reverts the temporary changes.
-    Abort { reason: String },
+    Abort {
+        reason: String,
+    },
     /// Follows advice about the rollout that was on the page.
-    Advice { rollout: RolloutId, choice: Choice, reason: String },
+    Advice {
+        rollout: RolloutId,
+        choice: Choice,
+        reason: String,
+    },
     /// Rolls back. A loss is accepted only if the preview has announced one.
-    Rollback { rollout: RolloutId, accept_loss: bool, reason: String },
+    Rollback {
+        rollout: RolloutId,
+        accept_loss: bool,
+        reason: String,
+    },
     /// Approves the rollback of a rollout that has ended.
-    ApproveRollback { rollout: RolloutId, reason: String },
+    ApproveRollback {
+        rollout: RolloutId,
+        reason: String,
+    },
 }
 
-/// One question.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Dialog {
-    /// Its heading.
     pub title: String,
     /// What the person has to know.
     pub body: Element,
     /// The label of the text field; empty for no field.
     pub field: &'static str,
-    /// Whether the field must be filled in.
     pub required: bool,
     /// The buttons, each with its label.
     pub choices: Vec<(String, Confirmation)>,

@@ -1,5 +1,5 @@
-//! The picture of the night: a lane for each member, and one for the users. Colour is never the only sign: what a member does
-//! also has a height of its own, and the same stands there as text.
+//! The timeline of a rollout: a lane for each member, and one for the users. Colour is never the only sign: each activity
+//! also has its own height, and is shown as text.
 
 use super::{
     Clock,

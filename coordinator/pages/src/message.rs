@@ -14,7 +14,6 @@ const TITLE_MAX: usize = 140;
 /// Characters of one part; Slack takes 3,000.
 const PART_MAX: usize = 2_800;
 
-/// What is said.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// In one line.

@@ -6,16 +6,13 @@ use serde::{
     ser::{SerializeMap, SerializeSeq as _},
 };
 
-/// A text or an element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HtmlNode {
     /// Shown as it is, with its line breaks.
     Text(String),
-    /// With what is in it.
     Element(Element),
 }
 
-/// One element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Element {
     name: &'static str,
@@ -54,14 +51,12 @@ pub fn printable(text: &str) -> String {
 }
 
 impl Element {
-    /// With an attribute.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.attributes.push((name, value.into()));
         self
     }
 
-    /// Of a class of the style sheet.
     #[must_use]
     pub fn class(self, class: &'static str) -> Self {
         self.with("class", class)
@@ -88,12 +83,10 @@ impl Element {
         self
     }
 
-    /// Whether nothing is in it.
     pub fn is_empty(&self) -> bool {
         self.inside.is_empty()
     }
 
-    /// As HTML.
     pub fn html(&self) -> String {
         let mut html = String::new();
         self.write(&mut html);

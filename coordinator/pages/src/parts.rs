@@ -20,7 +20,7 @@ pub fn part(title: &str) -> Element {
     el("section").put(says("h2", title))
 }
 
-/// Settings that were changed, what is still owed first.
+/// Settings that were changed, those still to be reverted first.
 pub fn temporary_changes(all: &[ChangeView], clock: Clock<'_>) -> Element {
     let mut all: Vec<&ChangeView> = all.iter().collect();
     all.sort_by_key(|change| change.state != ChangeState::ToRevert);
@@ -70,7 +70,6 @@ pub fn approvals(all: &[ApprovalView], clock: Clock<'_>) -> Element {
     el("ul").class("rows").all(all.iter().map(one))
 }
 
-/// A paragraph that keeps its line breaks.
 pub fn paragraph(text: impl Into<String>) -> Element {
     says("p", text).class("said")
 }
@@ -80,7 +79,6 @@ pub fn folded(title: impl Into<String>) -> Element {
     el("details").put(says("summary", title))
 }
 
-/// The text with a capital first letter.
 pub fn capitalised(text: &str) -> String {
     let mut rest = text.chars();
     rest.next().map(|first| first.to_uppercase().chain(rest).collect()).unwrap_or_default()

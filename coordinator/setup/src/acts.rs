@@ -15,10 +15,8 @@ use std::{
     fmt,
 };
 
-/// What shall be.
 #[derive(Debug, Clone)]
 pub struct Wanted {
-    /// The hosts.
     pub hosts: Hosts,
     /// The text of the cluster file that is to be put into force.
     pub cluster_file: Option<String>,
@@ -65,7 +63,6 @@ pub struct HostSeen {
 /// The application's unit on a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ApplicationUnit {
-    /// There is no such unit.
     Missing,
     /// It starts without asking, or has a guard of 0.3.0 or older that the installed build can replace.
     Unguarded,
@@ -78,9 +75,7 @@ pub enum ApplicationUnit {
 /// What the group says of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupFacts {
-    /// Its name.
     pub cluster: String,
-    /// Who belongs to it.
     pub members: BTreeSet<String>,
     /// Who has or had a certificate.
     pub people: BTreeMap<String, Person>,
@@ -99,25 +94,19 @@ pub enum Person {
     Revoked,
 }
 
-/// Everything that was seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SetupFacts {
-    /// Of each host.
     pub hosts: BTreeMap<MemberName, HostSeen>,
-    /// Of the group, if there is one.
     pub group: GroupFacts,
 }
 
 /// Something to do on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostAction {
-    /// Where.
     pub on: MemberName,
-    /// What.
     pub deed: Deed,
 }
 
-/// What is done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Deed {
     /// Install program, unit, group and directories.
@@ -294,9 +283,7 @@ fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<HostAction> {
 /// Something that setup must not get over by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unfit {
-    /// Where.
     pub on: MemberName,
-    /// What was found.
     pub found: String,
     /// What to do.
     pub then: String,

@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 pub struct Database {
     /// The host on which it runs.
     pub host: MemberName,
-    /// Its port.
     pub port: u16,
     /// The name that leads to its container; empty if it has none.
     pub service: String,
@@ -29,12 +28,9 @@ pub struct Database {
     pub rules: Vec<String>,
 }
 
-/// The kind of server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Family {
-    /// PostgreSQL.
     Postgres,
-    /// MySQL or MariaDB.
     Mysql,
 }
 

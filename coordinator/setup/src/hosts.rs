@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 /// The hosts of a cluster and how they are reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hosts {
-    /// The cluster's name.
     pub cluster: ClusterName,
     /// The cluster file that is put into force, relative to `hosts.toml`.
     pub cluster_file: Option<String>,
@@ -32,7 +31,6 @@ pub struct Hosts {
     pub database: Option<Database>,
 }
 
-/// One host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     /// Its agent's name in the cluster file.
@@ -55,7 +53,6 @@ pub struct Host {
 /// An upstream of nginx that the cluster file names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upstream {
-    /// Its name.
     pub name: String,
     /// The address of its server, if it has only one.
     pub only_server: Option<String>,

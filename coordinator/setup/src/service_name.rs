@@ -1,12 +1,10 @@
 //! Names of systemd services, as people write them.
 
-/// Why a text is no service's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoService {
     /// Only services start an application.
     #[error("not a service: name the unit that starts the application")]
     OtherUnit,
-    /// systemd has no unit of such a name.
     #[error("not the name of a unit; allowed: letters, digits and : - _ . \\ @")]
     BadName,
 }

@@ -269,7 +269,7 @@ impl Api {
         told(answer.map(Response::into_inner))
     }
 
-    /// A call by the holder of `pass`.
+    /// A request on behalf of the person with `pass`.
     fn request<T>(&self, pass: &Pass, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.extensions_mut().insert(pass.actor(self.me.as_str()));

@@ -33,14 +33,12 @@ use lockkeeper_proto::{
 use std::{pin::Pin, sync::Arc};
 use tonic::{Code, Request, Response, Status};
 
-/// The service for this node's API.
 pub fn group_service(api: Api) -> GroupServer<GroupApi> {
     GroupServer::new(GroupApi(api))
         .max_decoding_message_size(limits::MESSAGE_MAX)
         .max_encoding_message_size(limits::MESSAGE_MAX)
 }
 
-/// See [`group_service`].
 pub struct GroupApi(Api);
 
 fn not_here(error: &ConsensusError) -> Status {

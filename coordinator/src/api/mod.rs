@@ -47,12 +47,9 @@ use lockkeeper_proto::{
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What every service of one node needs.
 #[derive(Clone)]
 pub struct Api {
-    /// This node.
     pub me: MemberName,
-    /// Its group.
     pub group: Arc<LocalGroup>,
     /// The audit's entries, as the state machine keeps them.
     pub trail: SharedTrail,
@@ -64,9 +61,7 @@ pub struct Api {
     pub sightings: Arc<Sightings>,
     /// What the leader loop last looked at; none on followers.
     pub facts: watch::Receiver<Option<Facts>>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
     /// Connections to them that stand.
     pub links: Arc<Links>,
@@ -78,7 +73,6 @@ pub struct Api {
     pub local: LocalRights,
     /// What this node issues with, and the roots it hands out.
     pub keys: Arc<Keys>,
-    /// Which running of this agent.
     pub instance: AgentInstance,
     /// Who is heard under which name.
     pub incumbents: Arc<Incumbents>,

@@ -38,7 +38,6 @@ use lockkeeper_proto::{
 use std::{collections::BTreeSet, pin::Pin};
 use tonic::{Request, Response, Status};
 
-/// The service for this node's API.
 pub fn operator_service(api: Api) -> OperatorServer<OperatorApi> {
     OperatorServer::new(OperatorApi(api))
         .max_decoding_message_size(limits::MESSAGE_MAX)
@@ -48,7 +47,6 @@ pub fn operator_service(api: Api) -> OperatorServer<OperatorApi> {
 /// The answer to a call that changes something.
 type Changed = Result<Response<OperatorReply>, Status>;
 
-/// See [`operator_service`].
 pub struct OperatorApi(pub(super) Api);
 
 impl OperatorApi {

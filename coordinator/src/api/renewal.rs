@@ -5,7 +5,6 @@ use crate::pki::renew::{PersonAsk, RenewAsk, RenewError, Renewal, issue};
 use lockkeeper_core::time::LogTime;
 use lockkeeper_proto::port::Group as _;
 
-/// The group's side of renewal on this node.
 pub struct LocalRenewal(pub Api);
 
 #[tonic::async_trait]

@@ -184,7 +184,7 @@ impl Api {
         planning::known_trials(state, &planning::trials(self, state).await)
     }
 
-    /// Who tries: somebody who may upgrade at night, and lives.
+    /// The member that runs the trial: a live one that may run the real migration.
     fn chosen(&self, plan: &Plan, named: Option<MemberName>) -> Result<MemberName, String> {
         let mut may: Vec<&MemberName> = plan.policy.upgraders.values().flatten().collect();
         // Any of them can have a backup restored.

@@ -61,7 +61,7 @@ impl Api {
     }
 
     fn facts(&self, state: &State, sightings: &BTreeMap<MemberName, Sighting>, now: BootTime) -> Facts {
-        // A follower judges no silences; it says so by counting from now. Whom the leader has heard, it is told.
+        // A follower does not decide who is silent, so it counts from now. The leader tells it whom it has heard.
         self.facts.borrow().clone().unwrap_or_else(|| Facts {
             now,
             me: self.me.clone(),

@@ -13,7 +13,6 @@ const ALWAYS: [(HeaderName, &str); 3] = [
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
 ];
 
-/// An answer of this type.
 pub fn answer(status: StatusCode, kind: &'static str, body: impl Into<Body>) -> Response {
     let mut response = (status, body.into()).into_response();
     let headers = response.headers_mut();
@@ -40,7 +39,6 @@ pub fn page(status: StatusCode, html: &'static str, others: &[String]) -> Respon
     response
 }
 
-/// JSON.
 pub fn json(status: StatusCode, value: &serde_json::Value) -> Response {
     answer(status, "application/json", value.to_string())
 }

@@ -1,12 +1,12 @@
 //! Whether browsers without a certificate are let in at all.
 //!
-//! A person's word opens the door: `lockkeeper console`, or a console opened with a certificate. With their signs of life the
-//! agents tell each other until when, so that the page can go on with another one. Without such a word a browser gets no further
-//! than any other stranger.
+//! A person enables that with `lockkeeper console`, or by opening a console with a certificate. The agents pass the deadline on
+//! in their heartbeats, so that the page can continue with another agent. Otherwise a browser gets no further than any other
+//! unknown client.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Until when, by the wall clock: every agent's is within seconds of the others', and a night is long.
+/// The deadline, by the wall clock: the agents' clocks differ by seconds, and access lasts for hours.
 #[derive(Debug, Default)]
 pub struct Guests(AtomicU64);
 

@@ -36,7 +36,6 @@ struct Edition {
     page: Page,
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct News {
     newest: watch::Sender<Option<Arc<Frame>>>,
@@ -60,7 +59,7 @@ impl News {
     /// Makes the news until the group stops.
     pub async fn make(&self, api: Api) {
         let mut views = api.group.follow();
-        // Of all rollouts that are over: it changes once a night.
+        // The rollouts that have ended. Cached, because they change only when another one ends.
         let mut over: (_, Arc<str>) = (None, Arc::from(""));
         loop {
             if self.newest.receiver_count() == 0 {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// How long a link can be opened, milliseconds: it may lie in a chat or in the history of a browser.
 const OPEN_MS: u64 = 10 * 60 * 1000;
-/// How long a console that was opened with it lasts: a night with its evening and its morning.
+/// How long a console that was opened with it lasts: an overnight upgrade, with time before and after.
 const LIFETIME_MS: u64 = 12 * 60 * 60 * 1000;
 /// Longest text that is looked at. Ours have some 300 characters.
 const TEXT_MAX: usize = 1024;

@@ -10,7 +10,6 @@ use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 use tokio::sync::watch;
 use tracing::warn;
 
-/// Where the certificate comes from.
 pub struct CertificateSource {
     /// The site's own chain and key.
     pub own: Option<(PathBuf, PathBuf)>,

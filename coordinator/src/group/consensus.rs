@@ -5,7 +5,6 @@ use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
 use tokio::sync::watch;
 
 impl Leadership {
-    /// The voters' names.
     pub fn voter_names(&self) -> Vec<MemberName> {
         self.voters.iter().map(|(_, name)| name.clone()).collect()
     }
@@ -18,11 +17,9 @@ pub struct Leadership {
     pub leader: Option<(MemberName, String)>,
     /// Whether this node leads and was lately confirmed by a quorum.
     pub leading: bool,
-    /// Raft term.
     pub term: u64,
     /// Whether this node hears a quorum: it leads and is confirmed, or follows a leader it hears.
     pub quorum: bool,
-    /// Voters.
     pub voters: Vec<(NodeId, MemberName)>,
     /// Learners, with whether each has caught up; only a leader knows that.
     pub learners: Vec<(NodeId, MemberName, bool)>,
@@ -31,13 +28,11 @@ pub struct Leadership {
 /// Why a command was not committed, as far as this node knows.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConsensusError {
-    /// Somebody else leads, or nobody.
     #[error("this node is not the leader")]
     NotLeader,
     /// No answer in time; it may still be committed.
     #[error("no quorum answered within the deadline")]
     Timeout,
-    /// The store failed or the node stops.
     #[error("the Raft core has stopped: {0}")]
     Stopped(String),
 }

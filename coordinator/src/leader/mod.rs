@@ -24,15 +24,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
-/// What the loop needs.
 pub struct Leader {
-    /// This node.
     pub me: MemberName,
-    /// Its group.
     pub group: Arc<LocalGroup>,
-    /// Signs of life of the agents.
     pub sightings: Arc<Sightings>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// Where decisions are noted.
     pub flight: Flight,

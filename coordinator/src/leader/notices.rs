@@ -28,17 +28,12 @@ pub trait Messenger: Send + Sync + 'static {
     async fn tell(&self, to: &Receiver, route: &NoticeRoute, notice: &Notice, console: &str) -> Sent;
 }
 
-/// What the loop needs.
 pub struct Notices {
-    /// This node.
     pub me: MemberName,
-    /// This node's group.
     pub group: Arc<LocalGroup>,
     /// What the leader loop sees; none while this node does not lead.
     pub facts: watch::Receiver<Option<Facts>>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// The way to people.
     pub messenger: Arc<dyn Messenger>,
 }
 

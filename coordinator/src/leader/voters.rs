@@ -25,8 +25,8 @@ pub fn change(state: &State, now: &Leadership) -> Option<VoterChange> {
     let stays = |name: &MemberName, id: NodeId| {
         state.nodes.get(name).is_some_and(|n| n.id == id) && !state.trust.leaving.contains(name)
     };
-    // Whoever is enrolled holds the log, so that it knows the whole owed list; who votes is another question.
-    // One whose identity is void (lost when the group was recovered) comes back with another.
+    // Every enrolled node holds the log, so that it knows all temporary changes; who votes is another question. One
+    // whose identity is void (lost when the group was recovered) comes back with another.
     let valid = |name: &MemberName, node: &Node| !state.revoked.contains(&(name.clone(), node.incarnation));
     let missing =
         state.nodes.iter().find(|(name, node)| stays(name, node.id) && !known(node.id) && valid(name, node));

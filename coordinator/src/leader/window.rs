@@ -81,7 +81,7 @@ mod tests {
         Window { tz: "Europe/Vienna".into(), start: at(start), end: at(end), last_start: last_start.map(at) }
     }
 
-    /// `left/begin/again` in minutes, or `again` alone while it is shut.
+    /// `left/begin/again` in minutes, or `again` alone while the window is closed.
     fn told(window: &Window, utc: &str) -> String {
         let moment: Timestamp = utc.parse().unwrap_or_else(|e| panic!("{e}"));
         let minutes = |ms: Millis| ms.0 / 60_000;

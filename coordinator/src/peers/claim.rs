@@ -20,7 +20,6 @@ const PAUSE: Millis = Millis(300);
 /// An incumbent that is gone is remembered for three seconds; after this it lives.
 const PATIENCE: Millis = Millis(6_000);
 
-/// What the peers said.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClaimAnswer {
     /// Nobody said that another agent lives.
@@ -32,17 +31,12 @@ pub enum ClaimAnswer {
     Rival(String),
 }
 
-/// Who asks whom.
 pub struct Claim {
-    /// This node.
     pub me: MemberName,
-    /// This running.
     pub instance: AgentInstance,
     /// The others, with their addresses.
     pub peers: Vec<(MemberName, String)>,
-    /// Ways to them.
     pub dialer: Arc<dyn Dialer>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
 }
 

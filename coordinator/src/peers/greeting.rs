@@ -79,19 +79,13 @@ impl Position<'_> {
     }
 }
 
-/// What the loop needs.
 pub struct Greeting {
-    /// This node.
     pub me: MemberName,
-    /// This running.
     pub instance: AgentInstance,
-    /// Its group.
     pub group: Arc<LocalGroup>,
-    /// Ways to the others.
     pub links: Arc<Links>,
     /// Whom the leader of a large group hears.
     pub roster: Arc<Roster>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// Collects their word that another agent has this name.
     pub alarm: Arc<Alarm>,

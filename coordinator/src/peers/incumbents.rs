@@ -44,7 +44,6 @@ pub struct Speaker {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("LK3311: the name {name} is in use by another running agent, last seen {} ms ago", silent.0)]
 pub struct Rivalry {
-    /// The name.
     pub name: MemberName,
     /// Since when the incumbent has said nothing.
     pub silent: Millis,
@@ -89,7 +88,6 @@ fn is_reserved(listed: &Speaker, ago: Millis, speaker: &Speaker) -> bool {
 }
 
 impl Incumbents {
-    /// Nobody was heard yet.
     pub fn new(roster: Arc<Roster>) -> Self {
         Self { heard: Mutex::default(), roster }
     }

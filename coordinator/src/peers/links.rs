@@ -22,7 +22,6 @@ struct Link {
 }
 
 impl Links {
-    /// None yet.
     pub fn new(dialer: Arc<dyn Dialer>) -> Self {
         Self { dialer, answered: Mutex::default() }
     }

@@ -24,27 +24,19 @@ use tracing::debug;
 /// So many times in a row a leader says that no quorum confirms it before that is believed: a new one may say it once.
 const DOUBTED_AFTER: u32 = 2;
 
-/// What the loop needs.
 pub struct Presence {
-    /// This node.
     pub me: MemberName,
-    /// Its incarnation.
     pub incarnation: Incarnation,
-    /// Its build.
     pub agent_version: String,
-    /// Its group.
     pub group: Arc<LocalGroup>,
     /// Where a leader keeps what it hears, also of itself, and others what it tells them.
     pub sightings: Arc<Sightings>,
     /// Whom the leader of a large group hears.
     pub roster: Arc<Roster>,
-    /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// What the agent sees.
     pub report: watch::Receiver<HostReport>,
-    /// Which running of this agent.
     pub instance: AgentInstance,
     /// Until when browsers are let in without a certificate: whatever one agent was told, all know soon.
     pub guests: Arc<Guests>,

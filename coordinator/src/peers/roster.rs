@@ -62,9 +62,7 @@ pub fn entries(
 #[derive(Debug, Default)]
 pub struct Encoded {
     entries: Entries,
-    /// The entries.
     pub json: String,
-    /// Their digest.
     pub digest: String,
 }
 

@@ -28,9 +28,7 @@ const COPY_KEPT: Millis = Millis::from_secs(24 * 3600);
 /// What one agent said of itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Beat {
-    /// Who.
     pub member: MemberName,
-    /// Its build.
     pub agent_version: String,
     /// JSON of its host facts; empty when unchanged.
     pub facts_json: String,
@@ -49,7 +47,6 @@ pub struct PeerSightings {
     pub at: BootTime,
     /// JSON of its host facts.
     pub facts_json: String,
-    /// Their digest.
     pub facts_digest: String,
     /// The application's version in them.
     pub app_version: Option<String>,
@@ -69,7 +66,6 @@ pub struct PeerSightings {
     pub skew_ms: i64,
 }
 
-/// All of them.
 #[derive(Debug, Default)]
 pub struct Sightings {
     known: Mutex<Known>,
@@ -131,7 +127,6 @@ pub fn responses(state: &State, view: &BTreeMap<MemberName, Sighting>) -> Counts
 }
 
 impl Sightings {
-    /// Nobody was heard yet.
     pub fn new(roster: Arc<Roster>) -> Self {
         Self { roster, ..Self::default() }
     }

@@ -32,9 +32,7 @@ const AUTHORITY_DAYS: u64 = 3650;
 /// From when to when a certificate counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
-    /// First moment.
     pub not_before: LogTime,
-    /// Last moment.
     pub not_after: LogTime,
 }
 
@@ -61,7 +59,6 @@ pub struct Issued {
     pub chain: Vec<Vec<u8>>,
     /// For audit and revocation.
     pub serial: Serial,
-    /// From when to when it counts.
     pub validity: Validity,
 }
 
@@ -79,7 +76,7 @@ impl Validity {
         }
     }
 
-    /// When a holder asks for the next certificate: after a third of its life.
+    /// When the certificate is due for renewal: after a third of its life.
     pub const fn renew_at(&self) -> LogTime {
         LogTime(self.not_before.0 + self.not_after.0.saturating_sub(self.not_before.0) / 3)
     }

@@ -29,13 +29,9 @@ const RETRY: Millis = Millis::from_secs(2);
 /// One key of a peer.
 const FETCH_DEADLINE: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// What the keeper works with.
 pub struct Keeper {
-    /// This node.
     pub me: MemberName,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
-    /// The group.
     pub group: Arc<dyn Group>,
     /// What peers see of this node; replaced when a new certificate is there.
     pub tls: Tls,
@@ -43,11 +39,8 @@ pub struct Keeper {
     pub keys: Arc<Keys>,
     /// Where everything is filed.
     pub store: PkiStore,
-    /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// Which running of this agent.
     pub instance: AgentInstance,
     /// What is shown now.
     pub credentials: Credentials,

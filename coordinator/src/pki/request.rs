@@ -21,7 +21,6 @@ pub struct CertificateRequest {
 }
 
 impl PrivateKey {
-    /// A fresh key.
     pub fn generate() -> Result<Self, PkiError> {
         KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map(Self).map_err(PkiError::make("make a private key"))
     }

@@ -33,7 +33,6 @@ pub struct TokenSecret([u8; 32]);
 /// A join token. Its text form is a secret; `Debug` does not show the secret part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinToken {
-    /// Which group.
     pub cluster: ClusterId,
     /// Where voters listen, `host:port`; 1 to 5.
     pub addresses: Vec<String>,
@@ -50,7 +49,6 @@ pub struct JoinToken {
 /// Why a text is not a usable token. No variant repeats any of the text: it is a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// Something else altogether.
     #[error("LK4201: this is not a join token; one begins with {PREFIX}")]
     NotAToken,
     /// Made by another release.
@@ -58,29 +56,18 @@ pub enum TokenError {
         "LK4202: this join token has another format, this build reads {PREFIX}; use the same release on both machines"
     )]
     Version,
-    /// A character that cannot be there.
     #[error("LK4203: character {at} of the join token is invalid; it was damaged in copying")]
     Character {
         /// Position, from 1.
         at: usize,
     },
-    /// The end is missing.
     #[error("LK4204: the join token is cut off: {found} of {expected} bytes are there")]
-    Truncated {
-        /// Bytes that are there.
-        found: usize,
-        /// Bytes there should be.
-        expected: usize,
-    },
-    /// Damaged, or with something after its end.
+    Truncated { found: usize, expected: usize },
     #[error("LK4205: the join token is damaged: its checksum does not match")]
     Checksum,
     /// Undamaged, but its content makes no sense.
     #[error("LK4206: the join token's {field} cannot be used")]
-    Content {
-        /// Which part.
-        field: &'static str,
-    },
+    Content { field: &'static str },
     /// By this machine's clock, which may be wrong: only the group decides.
     #[error(
         "LK4207: the join token expired {minutes} min ago by this machine's clock; ask for a new one, or compare the clocks"
@@ -203,7 +190,6 @@ impl TokenError {
     pub const CODES: [&'static str; 7] =
         ["LK4201", "LK4202", "LK4203", "LK4204", "LK4205", "LK4206", "LK4207"];
 
-    /// The stable code; the message begins with it.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::NotAToken => "LK4201",

@@ -34,7 +34,6 @@ pub struct LastLooks {
 }
 
 impl LastLooks {
-    /// None has been made yet.
     pub fn new(api: Api) -> Self {
         Self { api: Some(api), ..Self::default() }
     }

@@ -56,7 +56,6 @@ pub(super) fn membership_from_wire(membership: wire::Membership) -> Result<OrMem
     OrMembership::new(configs, nodes).map_err(|error| BadMembership(error.to_string()))
 }
 
-/// A membership no group can have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a membership: {0}")]
 pub struct BadMembership(String);

@@ -30,7 +30,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-/// What a node is started with.
 pub struct Setup {
     /// Its name in the cluster file; a certificate proves it to the others.
     pub name: MemberName,
@@ -38,7 +37,6 @@ pub struct Setup {
     pub store: Store,
     /// The replicated state machine, empty.
     pub machine: Box<dyn Machine>,
-    /// How the others are reached.
     pub dialer: Arc<dyn Dialer>,
     /// Usually the default.
     pub tuning: Tuning,
@@ -48,10 +46,8 @@ pub struct Setup {
     pub alarm: Arc<Alarm>,
 }
 
-/// Why a node was not started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The configuration is impossible.
     #[error(transparent)]
     Tuning(BadTuning),
     /// What the store holds could not be read or does not fit together.
@@ -147,7 +143,6 @@ async fn start_node<Rt: AsyncRuntime>(setup: Setup) -> Result<RaftHandle, StartE
 }
 
 impl RaftHandle {
-    /// Who this node is to its peers.
     pub fn local(&self) -> &Local {
         &self.inner.local
     }

@@ -9,13 +9,10 @@ use lockkeeper_proto::wire::raft::{Header, Party, Seat};
 /// This node's own place in its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Local {
-    /// The group's cluster.
     pub cluster: ClusterId,
     /// Which life of the group.
     pub generation: Generation,
-    /// This node.
     pub party: Party,
-    /// Which running of it.
     pub instance: AgentInstance,
 }
 

@@ -1,4 +1,5 @@
-//! Whose store this is: compared before anything in it is used, because a stranger's or a clone's log must never vote.
+//! Whose store this is: compared before anything in it is used, because another node's or a clone's log must never
+//! vote.
 
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, NodeId};
 use std::fmt;
@@ -10,7 +11,6 @@ use uuid::Uuid;
 pub struct StoreMarker(pub Uuid);
 
 impl StoreMarker {
-    /// A fresh one.
     pub fn generate() -> Self {
         Self(Uuid::from_u128(rand::random()))
     }
@@ -25,13 +25,11 @@ impl fmt::Display for StoreMarker {
 /// What the identity file says about the store, and what the store says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Marker {
-    /// The cluster it belongs to.
     pub cluster: ClusterId,
     /// Which life of the group; `recover` makes a new one.
     pub generation: Generation,
     /// The voter or learner it belongs to.
     pub node: NodeId,
-    /// Which making of that node's identity.
     pub incarnation: Incarnation,
     /// Which store of that node.
     pub store: StoreMarker,
@@ -40,7 +38,6 @@ pub struct Marker {
 /// The first thing in which a store differs from what the identity file expects.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MarkerMismatch {
-    /// Another cluster's store.
     #[error("the store belongs to cluster {found}, this node to {expected}")]
     Cluster {
         /// What the identity file says.
@@ -48,7 +45,6 @@ pub enum MarkerMismatch {
         /// What the store says.
         found: ClusterId,
     },
-    /// Another node's store.
     #[error("the store belongs to node {found}, this is node {expected}")]
     Node {
         /// What the identity file says.
@@ -56,7 +52,6 @@ pub enum MarkerMismatch {
         /// What the store says.
         found: NodeId,
     },
-    /// A store of another life of the group.
     #[error("the store is of generation {found}, this node of {expected}")]
     Generation {
         /// What the identity file says.
@@ -64,7 +59,6 @@ pub enum MarkerMismatch {
         /// What the store says.
         found: Generation,
     },
-    /// A store of another making of this node's identity.
     #[error("the store is of incarnation {found}, this node of {expected}")]
     Incarnation {
         /// What the identity file says.

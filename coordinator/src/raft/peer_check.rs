@@ -50,7 +50,6 @@ impl PeerCheck for CertificateCheck {
 pub struct OneOfEach {
     /// Who is heard.
     pub incumbents: Arc<Incumbents>,
-    /// When.
     pub clock: Arc<dyn Clock>,
 }
 

@@ -9,7 +9,6 @@ use tonic::{Code, Status};
 /// Why a call was refused. `expected` is what this node knows, `found` what the call says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RaftRefusal {
-    /// The caller is of another cluster.
     #[error("LK3301: this is cluster {expected}, the call is for {found}")]
     Cluster {
         /// This node's.
@@ -17,7 +16,6 @@ pub enum RaftRefusal {
         /// The caller's.
         found: ClusterId,
     },
-    /// The caller is of another life of the group.
     #[error("LK3302: this group is of generation {expected}, the caller of {found}")]
     Generation {
         /// This node's.
@@ -25,7 +23,6 @@ pub enum RaftRefusal {
         /// The caller's.
         found: Generation,
     },
-    /// The call is for another node.
     #[error(
         "LK3303: this is node {} ({}), the call is for node {} ({})",
         expected.node, expected.name, found.node, found.name
@@ -57,7 +54,6 @@ pub enum RaftRefusal {
     /// The caller is an older making of a member than the group admitted.
     #[error("LK3306: {name} was admitted with incarnation {expected}, the caller has {found}")]
     SenderIncarnation {
-        /// The member.
         name: MemberName,
         /// The admitted one.
         expected: Incarnation,
@@ -67,7 +63,6 @@ pub enum RaftRefusal {
     /// The caller has this node's own number.
     #[error("LK3307: the caller {name} uses this node's own number {node}")]
     OwnNumber {
-        /// The number.
         node: NodeId,
         /// Who used it.
         name: MemberName,
@@ -80,10 +75,8 @@ pub enum RaftRefusal {
         /// As the transport says.
         proven: String,
     },
-    /// Another running agent has the sender's name.
     #[error(transparent)]
     Rival(#[from] Rivalry),
-    /// The message cannot be read.
     #[error("LK3309: {0}")]
     Message(WireError),
     /// The frames came in an order that means nothing, too slowly, or were too large.
@@ -109,7 +102,6 @@ impl RaftRefusal {
         }
     }
 
-    /// The gRPC answer for it.
     pub fn to_status(&self) -> Status {
         let code = match self {
             Self::Cluster { .. }

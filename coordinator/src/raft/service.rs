@@ -16,7 +16,6 @@ use lockkeeper_proto::wire::raft::{Header, TransferRequest, VoteRequest, WireErr
 use std::sync::Arc;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
-/// The service of one node.
 pub struct RaftService {
     handle: RaftHandle,
     check: Arc<dyn PeerCheck>,

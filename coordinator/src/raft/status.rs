@@ -16,9 +16,7 @@ pub enum GroupStanding {
     Learner,
     /// Has a vote and follows.
     Follower,
-    /// Asks for votes.
     Candidate,
-    /// Leads.
     Leader,
     /// Takes no part any more.
     Stopped,
@@ -36,7 +34,6 @@ pub struct PeerProgress {
 /// One node's view of its group. Indices are none on an empty log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// What this node is.
     pub standing: GroupStanding,
     /// Who leads, as far as this node knows; stays until it knows better, see [`super::RaftHandle::leader_heard`].
     pub leader: Option<NodeId>,
@@ -76,12 +73,10 @@ impl RaftStatus {
         self.membership.nodes.keys().filter(|node| !voters.contains(node)).copied().collect()
     }
 
-    /// The seat of a node.
     pub fn seat(&self, node: NodeId) -> Option<&Seat> {
         self.membership.nodes.get(&node)
     }
 
-    /// The leader and its seat.
     pub fn leader_seat(&self) -> Option<(NodeId, &Seat)> {
         self.leader.and_then(|leader| self.seat(leader).map(|seat| (leader, seat)))
     }

@@ -160,7 +160,6 @@ impl Store {
         &self.inner.marker
     }
 
-    /// How work that blocks is done.
     pub fn blocking(&self) -> Blocking {
         self.inner.blocking
     }

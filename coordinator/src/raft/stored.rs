@@ -13,7 +13,6 @@ pub(super) const RECORD_VERSION: u8 = 1;
 
 const HEADER_LEN: usize = 5;
 
-/// Why a record cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// Shorter than its own header.
@@ -21,11 +20,7 @@ pub enum RecordError {
     Short(usize),
     /// Written by a newer build.
     #[error("record has version {found}, this build reads up to {RECORD_VERSION}")]
-    Version {
-        /// The record's version.
-        found: u8,
-    },
-    /// The bytes are not what was written.
+    Version { found: u8 },
     #[error("checksum {found:08x} does not match {expected:08x}: the record is damaged")]
     Checksum {
         /// As written.

@@ -35,7 +35,6 @@ impl Default for Tuning {
     }
 }
 
-/// A tuning no group can run with.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the tuning is impossible: {0}")]
 pub struct BadTuning(pub(super) String);

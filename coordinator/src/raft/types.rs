@@ -34,7 +34,6 @@ pub struct RaftNode {
     pub name: MemberName,
     /// `host:port`.
     pub address: String,
-    /// Which making of its identity.
     pub incarnation: Incarnation,
 }
 

@@ -18,13 +18,10 @@ use tokio::{net::TcpListener, sync::watch};
 /// What is read at each scrape. Nothing is counted in between: the state and the sightings are the truth.
 #[derive(Clone)]
 pub struct MetricsSource {
-    /// The group's views.
     pub views: watch::Receiver<Arc<View>>,
-    /// Who leads.
     pub leadership: watch::Receiver<Leadership>,
     /// Signs of life.
     pub sightings: Arc<Sightings>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
 }
 

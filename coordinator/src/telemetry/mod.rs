@@ -22,7 +22,6 @@ const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg(windows)]
 pub const EVENT_SOURCE: &str = "Lockkeeper";
 
-/// Where logs and traces go.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryConfig {
     /// OTLP gRPC endpoint such as `http://127.0.0.1:4317`; none: no traces.
@@ -37,30 +36,18 @@ pub struct TelemetryConfig {
     pub instance: String,
 }
 
-/// Why telemetry does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// The filter does not read.
     #[error("LK3401: log filter {filter:?}: {detail}")]
-    Filter {
-        /// What was found.
-        filter: String,
-        /// The parser's words.
-        detail: String,
-    },
-    /// The endpoint cannot be used.
+    Filter { filter: String, detail: String },
     #[error("LK3402: OTLP endpoint: {0}")]
     Endpoint(String),
-    /// The file cannot be written.
     #[error("LK3404: logs cannot be written to {}", path.display())]
     File {
-        /// Where they were to go.
         path: PathBuf,
-        /// The system's words.
         #[source]
         source: std::io::Error,
     },
-    /// Something else set the subscriber.
     #[error("LK3403: logs were set up already")]
     Twice,
 }

@@ -16,11 +16,9 @@ use std::{
 /// Linux's limit for an attribute and for the list of their names, in bytes.
 const VALUE_MAX: usize = 64 << 10;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Handle(File);
 
-/// The path with these bytes.
 pub fn path_of(bytes: &[u8]) -> PathBuf {
     OsStr::from_bytes(bytes).into()
 }

@@ -22,7 +22,6 @@ use tonic::{Status, service::interceptor::InterceptedService, transport::Channel
 /// Limit of one look at a host: hashing a release of 1 GiB takes about 5 s, a database that is down 10 s.
 pub const OBSERVE_DEADLINE: Duration = Duration::from_secs(45);
 
-/// A client of the `Group` service of one agent.
 #[derive(Debug, Clone)]
 pub struct GroupClient {
     client: Generated<InterceptedService<Channel, Speaking>>,
@@ -50,7 +49,6 @@ impl GroupClient {
         Self::made(channel, limit, Speaking::default())
     }
 
-    /// The same, telling which running of this agent speaks.
     #[must_use]
     pub fn speaking_as(self, instance: &AgentInstance) -> Self {
         Self::made(self.channel, self.limit, Speaking::of(instance))
@@ -168,7 +166,6 @@ impl GroupClient {
 pub struct BeatAnswer {
     /// Digest of the host facts the other side holds; when it differs they are sent whole.
     pub facts_digest: String,
-    /// Whether it leads.
     pub leading: bool,
     /// What a leader has heard of everybody, if it tells.
     pub sightings: Option<BTreeMap<MemberName, Sighting>>,

@@ -37,7 +37,6 @@ const fn rollback_deadline(anyway: bool) -> Duration {
 #[derive(Debug, Clone)]
 pub struct OperatorClient(Generated<InterceptedService<Channel, InjectTrace>>);
 
-/// Which view is wanted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ViewKind {
     Status,
@@ -288,7 +287,6 @@ impl OperatorClient {
         answer(&self.0.clone().apply(timed(request, LAST_LOOK_DEADLINE)).await?.into_inner())
     }
 
-    /// Pauses, resumes or aborts.
     pub async fn control(&self, id: String, what: Control, reason: String) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorReasonRequest { request_id: id, reason }, CALL_DEADLINE);
         let mut client = self.0.clone();
@@ -375,7 +373,7 @@ impl OperatorClient {
         answer(&self.0.clone().accept_schema(request).await?.into_inner())
     }
 
-    /// Answers for something that stays owed.
+    /// Accepts a temporary change that will not be reverted.
     pub async fn accept_change(
         &self,
         id: String,

@@ -6,7 +6,6 @@
 use async_trait::async_trait;
 use lockkeeper_core::time::{BootTime, Millis};
 
-/// Time as one machine sees it.
 #[async_trait]
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since this machine was booted, also while it was suspended. Never falls, never compared

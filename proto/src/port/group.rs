@@ -36,7 +36,6 @@ pub struct Proposal {
     pub actor: Option<Actor>,
     /// W3C `traceparent`, empty for none.
     pub trace: String,
-    /// What shall change.
     pub command: Command,
 }
 
@@ -44,13 +43,10 @@ pub struct Proposal {
 /// same id or look.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// Nobody leads, or the leader does not answer.
     #[error("LK3101: the group has no leader that answers ({0})")]
     NoLeader(String),
-    /// No answer within the deadline.
     #[error("LK3102: no answer within {0} ms")]
     Timeout(u64),
-    /// This node stops.
     #[error("LK3103: this node is stopping")]
     Stopping,
     /// The command could not be encoded or was too large.

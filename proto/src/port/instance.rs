@@ -22,12 +22,10 @@ impl AgentInstance {
         Self(if good { text.to_owned() } else { String::new() })
     }
 
-    /// Whether nothing was told.
     pub fn is_silent(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

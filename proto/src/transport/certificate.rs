@@ -21,10 +21,8 @@ pub struct Subject {
     pub serial: Serial,
 }
 
-/// Why a certificate names nobody.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityFault {
-    /// Not a certificate at all.
     #[error("it is not an X.509 certificate")]
     NotX509,
     /// None or several alternative names, or one that is no URI.
@@ -41,7 +39,6 @@ pub enum IdentityFault {
         /// What was found.
         uri: String,
     },
-    /// The name breaks the rule for names.
     #[error("the name in it cannot be used: {0}")]
     Name(NameError),
     /// An operator without exactly one role, or a node with one.
@@ -74,7 +71,6 @@ impl fmt::Display for Serial {
 }
 
 impl Subject {
-    /// Reads the certificate `der`.
     pub fn of(der: &[u8]) -> Result<Self, IdentityFault> {
         let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| IdentityFault::NotX509)?;
         if !rest.is_empty() {
@@ -88,9 +84,7 @@ impl Subject {
 /// From when to when a certificate counts, unix milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lifetime {
-    /// First moment.
     pub not_before_ms: u64,
-    /// Last moment.
     pub not_after_ms: u64,
 }
 

@@ -54,7 +54,6 @@ pub struct TlsDialer {
 }
 
 impl TlsDialer {
-    /// Dials with whatever `tls` holds at each connect.
     pub fn new(tls: Tls) -> Self {
         Self { tls }
     }

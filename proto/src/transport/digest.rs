@@ -8,17 +8,14 @@ use std::fmt;
 pub struct CaDigest([u8; 32]);
 
 impl CaDigest {
-    /// The digest of the certificate `der`.
     pub fn of(der: &[u8]) -> Self {
         Self(Sha256::digest(der).into())
     }
 
-    /// Wraps a digest read from a token.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// The digest's bytes.
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }

@@ -27,7 +27,6 @@ pub enum TransportError {
     /// `notBefore` lies ahead.
     #[error("LK4004: the peer's certificate is not valid yet; compare the clocks of both machines")]
     NotYetValid,
-    /// Named by the revocation list.
     #[error("LK4005: the certificate of {who} is revoked")]
     Revoked {
         /// The identity it carries.
@@ -35,56 +34,28 @@ pub enum TransportError {
     },
     /// Issued by us, but it does not say who it is.
     #[error("LK4006: the peer's certificate carries no usable identity: {fault}")]
-    BadIdentity {
-        /// What is wrong with it.
-        fault: IdentityFault,
-    },
+    BadIdentity { fault: IdentityFault },
     /// A certificate of another cluster under a root we trust.
     #[error("LK4007: the peer belongs to cluster {found}, this is {expected}")]
-    WrongCluster {
-        /// Ours.
-        expected: String,
-        /// Theirs.
-        found: String,
-    },
-    /// The address leads to somebody else.
+    WrongCluster { expected: String, found: String },
     #[error("LK4008: expected {expected}, found {found}")]
-    WrongPeer {
-        /// Whom we wanted.
-        expected: String,
-        /// Who answered.
-        found: String,
-    },
-    /// No common protocol above TLS.
+    WrongPeer { expected: String, found: String },
     #[error("LK4009: the peer does not speak h2, lockkeeper-join/1 or lockkeeper-renew/1 over TLS 1.3")]
     WrongProtocol,
-    /// The handshake did not end in time.
     #[error("LK4010: the TLS handshake did not end within {limit_ms} ms")]
-    HandshakeTimeout {
-        /// The limit.
-        limit_ms: u128,
-    },
+    HandshakeTimeout { limit_ms: u128 },
     /// A limit of the accept loop is reached.
     #[error("LK4011: too many {what} at once (limit {limit})")]
-    TooMany {
-        /// Of what.
-        what: &'static str,
-        /// The limit.
-        limit: usize,
-    },
+    TooMany { what: &'static str, limit: usize },
     /// No TCP or unix connection.
     #[error("LK4012: cannot connect to {address}")]
     Connect {
-        /// Where to.
         address: String,
-        /// What the system said.
         #[source]
         source: Arc<io::Error>,
     },
-    /// Any other TLS failure.
     #[error("LK4013: the TLS handshake failed")]
     Handshake {
-        /// What the TLS library or the system said.
         #[source]
         source: Arc<io::Error>,
     },
@@ -96,69 +67,43 @@ pub enum TransportError {
     },
     /// Our own certificate, key or roots.
     #[error("LK4015: this node's own certificate files cannot be used: {reason}")]
-    Credentials {
-        /// Which part, and why.
-        reason: String,
-    },
-    /// The unix socket could not be made.
+    Credentials { reason: String },
     #[error("LK4016: cannot {action} the socket {}", path.display())]
     Socket {
-        /// What was attempted.
         action: &'static str,
-        /// Where.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: Arc<io::Error>,
     },
-    /// Another agent answers on the socket.
     #[error("LK4017: another agent is listening on {}", path.display())]
-    SocketInUse {
-        /// Where.
-        path: PathBuf,
-    },
+    SocketInUse { path: PathBuf },
     /// A request without peer information: a fault of our wiring.
     #[error("LK4018: the connection carries no identity")]
     NoIdentity,
     /// A call between agents, made by somebody else.
     #[error("LK4019: only nodes may make this call, this is {found}")]
-    NotANode {
-        /// Who it is.
-        found: String,
-    },
+    NotANode { found: String },
     /// Not `host:port`.
     #[error("LK4020: {address:?} is not an address; allowed: host:port, [ipv6]:port")]
-    BadAddress {
-        /// What was found.
-        address: String,
-    },
+    BadAddress { address: String },
     /// The peer ended the connection because of our certificate.
     #[error("LK4021: the peer refused our certificate: {why}")]
-    Refused {
-        /// The peer's reason.
-        why: CertificateRefusal,
-    },
+    Refused { why: CertificateRefusal },
     /// The identity was revoked, or the time without one ran out, while the connection was open.
     #[error("LK4022: the connection was ended: {reason}")]
-    Ended {
-        /// Why.
-        reason: &'static str,
-    },
+    Ended { reason: &'static str },
 }
 
 /// Why a peer refused our certificate, as its TLS alert tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateRefusal {
-    /// We presented none.
     #[error("none was presented")]
     Missing,
     /// It has expired, by the peer's clock.
     #[error("it has expired")]
     Expired,
-    /// It is revoked.
     #[error("it is revoked")]
     Revoked,
-    /// The peer does not trust its issuer.
     #[error("the peer does not trust its issuer")]
     UnknownIssuer,
     /// It is not a certificate this service is for, or broken.
@@ -174,7 +119,6 @@ impl TransportError {
         "LK4021", "LK4022",
     ];
 
-    /// The stable code; the message begins with it.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::NoCertificate => "LK4001",
@@ -202,7 +146,6 @@ impl TransportError {
         }
     }
 
-    /// The gRPC answer for it.
     pub fn to_status(&self) -> Status {
         coded_status(self.grpc_code(), self.code(), self.to_string())
     }

@@ -56,7 +56,6 @@ impl PeerIo {
         Self { _slot: Some(slot), ..self }
     }
 
-    /// Who it is.
     pub fn info(&self) -> &PeerInfo {
         &self.info
     }

@@ -21,8 +21,8 @@ pub const LINGER_BYTES_MAX: usize = 64 * 1024;
 /// Handshakes in progress at once. Each holds a socket and some 20 KiB; a cluster of 50 that starts together needs 49.
 pub const HANDSHAKES_MAX: usize = 256;
 
-/// Handshakes in progress at once from one address, so that one stranger cannot use up [`HANDSHAKES_MAX`] by doing
-/// nothing. A whole cluster on one host (the demo, the tests) starts with fewer than that.
+/// Handshakes in progress at once from one address, so that one unknown client cannot use up [`HANDSHAKES_MAX`] by
+/// doing nothing. A whole cluster on one host (the demo, the tests) starts with fewer than that.
 pub const HANDSHAKES_PER_SOURCE_MAX: usize = 64;
 
 /// Open authenticated connections: 50 members with a few channels each, plus people and consoles.
@@ -37,7 +37,8 @@ pub const JOINING_LIFETIME: Duration = Duration::from_secs(30);
 /// Open connections of nodes that renew. Each makes one call; a cluster of 50 that was off for a month needs 49.
 pub const RENEWING_MAX: usize = 64;
 
-/// Open connections of browsers without a certificate. Each page has one or two, and a night has some twenty pages.
+/// Open connections of browsers without a certificate. Each page has one or two, and some twenty pages are open during
+/// an upgrade.
 pub const GUESTS_MAX: usize = 128;
 
 /// Accepted connections that wait for the server to take them. The server takes them at once; this only evens out.

@@ -1,5 +1,5 @@
 //! The accept loop of the TLS port. Ours, not tonic's, because each handshake takes the configuration that is current
-//! at that moment, and because enrolment and everything else leave it by two different doors.
+//! at that moment, and because connections for enrolment go to another server than the rest.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -47,7 +47,7 @@ pub struct ListenLimits {
     pub guests: usize,
 }
 
-/// The doors of one TLS port. Dropping all of them ends the accept loop and closes the port.
+/// The connection streams of one TLS port. Dropping all of them ends the accept loop and closes the port.
 pub struct Accepted {
     /// Nodes and operators, by verified certificate. Serve everything but enrolment here.
     pub peers: Incoming,
@@ -182,7 +182,7 @@ impl Acceptor {
         self.to_browsers.closed().await;
     }
 
-    /// A place for one handshake. Nobody waits for one: a queue of strangers would delay our own.
+    /// A slot for one handshake. Nobody waits for one: a queue of unknown clients would delay our own.
     fn admit(&self, source: IpAddr) -> Result<(OwnedSemaphorePermit, SourceSlot), TransportError> {
         let of_source =
             self.sources.enter(source, self.limits.handshakes_per_source).ok_or(TransportError::TooMany {
@@ -299,7 +299,7 @@ impl Acceptor {
             Wish::Renew => &self.to_renewing,
             Wish::Browse => &self.to_browsers,
         };
-        // Nobody serves this door any more; dropping the connection tells the caller.
+        // If nobody serves this stream any more, dropping the connection tells the caller.
         let _ = acceptor.send(Ok(io)).await;
     }
 }

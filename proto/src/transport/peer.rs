@@ -49,7 +49,6 @@ pub enum PeerIdentity {
 /// What a server knows about a connection; every request carries it in its extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// Who it is.
     pub identity: PeerIdentity,
     /// From where, for the audit; none for unix sockets.
     pub address: Option<SocketAddr>,
@@ -73,14 +72,11 @@ pub enum ExpectedPeer {
 pub struct NodePeer<'a> {
     /// Its cluster; the transport has checked that it is ours.
     pub cluster: &'a ClusterId,
-    /// Its name.
     pub name: &'a MemberName,
-    /// Its incarnation.
     pub incarnation: Incarnation,
 }
 
 impl ExpectedPeer {
-    /// Whether `found` is the one.
     pub fn accepts(&self, found: &PeerIdentity) -> bool {
         match (self, found) {
             (Self::AnyNode, PeerIdentity::Node { .. }) => true,

@@ -17,7 +17,6 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// Nothing is revoked.
     pub fn none() -> Self {
         Self::default()
     }
@@ -44,7 +43,6 @@ impl Revocations {
         self.operators.insert(name);
     }
 
-    /// Revokes one certificate.
     pub fn revoke_serial(&mut self, serial: Serial) {
         self.serials.insert(serial);
     }

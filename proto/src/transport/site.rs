@@ -25,7 +25,7 @@ pub struct SiteCertificate {
     pub chain: Vec<Vec<u8>>,
     /// The private key of the first of them; PKCS#8, PKCS#1 or SEC1 DER.
     pub key: Vec<u8>,
-    /// Whether others than holders of certificates are let in.
+    /// Whether clients without a certificate are let in.
     pub guests: Guests,
 }
 

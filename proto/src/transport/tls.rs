@@ -21,7 +21,6 @@ use super::verify::Trust;
 /// show.
 #[derive(Clone)]
 pub struct Credentials {
-    /// Our cluster.
     pub cluster: ClusterId,
     /// Our certificate, then its issuers without the root; DER.
     pub chain: Vec<Vec<u8>>,

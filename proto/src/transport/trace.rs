@@ -56,7 +56,6 @@ impl TraceParent {
         }
     }
 
-    /// The text form.
     pub fn as_str(&self) -> &str {
         &self.0
     }

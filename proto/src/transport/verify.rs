@@ -113,7 +113,7 @@ impl ClientVerifier {
         Ok(Self { also_guests: true, ..Self::new(trust)? })
     }
 
-    /// The moment to judge a certificate by.
+    /// The time at which a certificate must be valid.
     fn moment(&self, leaf: &[u8], now: UnixTime) -> UnixTime {
         match lifetime(leaf) {
             Some(lifetime) if self.also_expired => {

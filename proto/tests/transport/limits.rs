@@ -1,4 +1,4 @@
-//! Strangers cannot use the port up.
+//! Unknown clients cannot exhaust the port.
 
 use crate::support::*;
 use lockkeeper_proto::pb::JoinRequest;

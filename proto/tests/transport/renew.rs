@@ -1,4 +1,5 @@
-//! The door for renewal: open to a node whose certificate has expired, and to nobody whose certificate is bad otherwise.
+//! Connections for renewal: accepted from a node whose certificate has expired, and from nobody whose certificate is
+//! otherwise invalid.
 
 use crate::support::*;
 use lockkeeper_core::ids::Incarnation;

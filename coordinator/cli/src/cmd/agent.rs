@@ -204,7 +204,6 @@ pub(super) fn managed(error: windows_service::Error) -> CliError {
 
 #[cfg(windows)]
 impl Args {
-    /// Whether Windows starts its service with this.
     pub fn is_service(&self) -> bool {
         matches!(self.command, Command::Service { .. })
     }

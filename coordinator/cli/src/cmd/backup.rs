@@ -85,7 +85,6 @@ enum Data {
     Unknown,
     /// A dump of a copy that is not finished.
     Unfinished,
-    /// One that has failed.
     Failed,
     /// The dump of a trial.
     Trial,

@@ -36,7 +36,6 @@ Exit codes: 0 passed; 1 error; 2 warnings only; 3 something would block a rollou
 Example:
   lockkeeper check --to 26.5.0 && lockkeeper plan --to 26.5.0 -o upgrade.plan";
 
-/// The JSON of a check.
 #[derive(serde::Deserialize)]
 pub struct CheckOutput {
     /// Every result, passed checks included.

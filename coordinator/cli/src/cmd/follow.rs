@@ -28,14 +28,12 @@ const TICK: Duration = Duration::from_millis(250);
 /// the operator's choices depend on it.
 const SETTLE_MS: u64 = 30_000;
 
-/// The form of what is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Lines that are redrawn.
     Live,
     /// One line a change.
     Lines,
-    /// One JSON object a line.
     Json,
 }
 
@@ -46,7 +44,6 @@ impl Format {
     }
 }
 
-/// Follows the active rollout; none is no error.
 pub async fn active(context: &Context, session: &Session, format: Format) -> Result<Exit, CliError> {
     let json = freshest_json(session).await?;
     let first: StatusView = parse_visible("status", &json)?;

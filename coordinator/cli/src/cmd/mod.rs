@@ -73,13 +73,9 @@ use crate::{
 use serde::de::DeserializeOwned;
 use std::process::ExitCode;
 
-/// What every command gets.
 pub struct Context {
-    /// Where the cluster is.
     pub place: Where,
-    /// How to write.
     pub style: Style,
-    /// Whether to show internal details.
     pub verbose: bool,
 }
 

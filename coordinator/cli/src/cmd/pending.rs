@@ -49,7 +49,6 @@ pub async fn summary(session: &Session) -> Option<String> {
     Some(format!("{}\n\n", visible::line(&line)))
 }
 
-/// Parses a plan that an agent sent.
 pub fn plan_of(file: &str) -> Result<Plan, CliError> {
     plan::read_plan("the plan", file)
         .map_err(|report| CliError::BadAnswer { what: "the plan", reason: report.text() })
@@ -84,7 +83,6 @@ pub fn approvals(pending: &PendingView) -> String {
 pub const HOW_TO_APPROVE: &str =
     "An approver runs `lockkeeper approve`, or opens the console (link: `lockkeeper console`).";
 
-/// Submits a plan for approval.
 pub async fn submit(context: &Context, session: &Session, file: &str) -> Result<Result<(), Exit>, CliError> {
     let id = reply::request_id();
     let ask = async |client: OperatorClient| match client.submit(id.clone(), file.to_owned()).await {

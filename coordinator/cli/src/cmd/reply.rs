@@ -8,12 +8,9 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::client::operator::ChangeAnswer;
 
-/// A committed change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Applied {
-    /// Where in the log.
     pub index: LogIndex,
-    /// The rollout it concerned.
     pub rollout: Option<RolloutId>,
 }
 

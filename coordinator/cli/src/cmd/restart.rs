@@ -123,7 +123,7 @@ pub async fn own_view(context: &Context) -> Result<StatusView, CliError> {
     parse("status", &context.place.local()?.change("read the status", look).await?)
 }
 
-/// The same judged from here, by what the agent shows of the group.
+/// The same, determined here from the agent's view of the group.
 async fn seen(context: &Context) -> Result<String, CliError> {
     let view = own_view(context).await?;
     if view.stamp.stale {

@@ -1,4 +1,4 @@
-//! `lockkeeper restore`: the way back after the point of no return.
+//! `lockkeeper restore`: rollback after the point of no return.
 
 use super::{Context, reply};
 use crate::{error::CliError, exit::Exit, out};

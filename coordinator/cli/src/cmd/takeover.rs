@@ -43,7 +43,7 @@ Example:
   lockkeeper takeover main --to n3 --reason 'n2 lost its power supply'
   lockkeeper takeover main --restore-first --reason 'n2 lost its power supply'";
 
-/// A tool that ended well and was judged `touched` would be judged so again.
+/// If the tool succeeded and the schema check still said `touched`, the next attempt would get the same result.
 const SAME_CHECK: &str = "the next attempt is checked against the same plan. If schema.query or schema.after is wrong: \
              lockkeeper pause now, correct the cluster file, then lockkeeper plan --amend";
 

@@ -203,7 +203,6 @@ pub async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Resul
     Ok((tried, broken_off))
 }
 
-/// The exit code for a trial that has ended.
 pub fn exit(tried: &Tried) -> Exit {
     let came = |verdict| tried.trials.values().flat_map(|trial| &trial.end).any(|end| end.verdict == verdict);
     let untold = tried.trials.is_empty() || tried.trials.values().any(|trial| trial.end.is_none());

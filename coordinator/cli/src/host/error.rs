@@ -3,7 +3,6 @@
 use crate::error::CliError;
 use lockkeeper_setup::Host;
 
-/// Something that went wrong on one host.
 #[derive(Debug)]
 pub struct HostError {
     code: &'static str,

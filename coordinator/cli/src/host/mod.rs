@@ -165,7 +165,6 @@ pub enum HostUndo {
     Record,
 }
 
-/// Why a request was not carried out.
 #[derive(Serialize, Deserialize)]
 pub enum HostRefusal {
     /// Another `setup` works on the host.
@@ -176,7 +175,6 @@ pub enum HostRefusal {
 /// A host, and what an installation has to know of it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostFacts {
-    /// For the decisions.
     pub seen: HostSeen,
     /// Its processor.
     pub machine: String,
@@ -189,7 +187,6 @@ pub struct HostFacts {
 /// What Lockkeeper has on a host.
 #[derive(Serialize, Deserialize)]
 pub struct HostInventory {
-    /// For the decisions.
     pub traces: Traces,
     /// By upstream, the command of its nginx.
     pub nginx: BTreeMap<String, Vec<String>>,

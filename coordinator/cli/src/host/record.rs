@@ -57,7 +57,6 @@ pub fn names(directory: impl AsRef<Path>) -> Result<Vec<String>, String> {
     Ok(all)
 }
 
-/// The names of the secrets' files.
 pub fn secrets() -> Result<Vec<String>, String> {
     Ok(names(SECRETS)?.into_iter().filter(|name| Path::new(SECRETS).join(name).is_file()).collect())
 }

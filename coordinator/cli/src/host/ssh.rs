@@ -124,7 +124,6 @@ impl Connection {
 
 /// The sessions of one command, one to each host.
 pub struct Remotes {
-    /// For hosts on which this program does not run.
     pub package: Option<Package>,
     /// This program.
     own: OnceCell<io::Result<Vec<u8>>>,

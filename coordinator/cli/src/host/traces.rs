@@ -122,7 +122,7 @@ fn files(traces: &mut Traces, places: &Places) -> Result<(), String> {
 async fn agent_view(record: &BTreeSet<RecordEntry>) -> Result<AgentSeen, String> {
     let mut seen = AgentSeen::default();
     if agent::is("is-active").await? {
-        // One that does not answer is judged by its guard, below.
+        // If the agent does not answer, `agent removable` below decides.
         if let Ok(json) = agent::findings("status").await {
             let status: StatusView =
                 crate::cmd::parse("the status", &json).map_err(|error| error.to_string())?;

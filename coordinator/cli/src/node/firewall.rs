@@ -5,7 +5,6 @@
 use lockkeeper_platform::ffi::decode_output;
 use std::{io, os::windows::process::CommandExt as _, process::Command};
 
-/// The rule's name.
 pub const RULE: &str = "Lockkeeper agent";
 
 /// Allows connections to this program on a TCP port. An existing rule keeps the addresses and profiles that it was restricted to.

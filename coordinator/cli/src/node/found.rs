@@ -30,7 +30,6 @@ use lockkeeper_proto::{
 /// What `init` decided about a new group; kept in the data directory until the group says it itself.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Founding {
-    /// Its name.
     pub cluster: ClusterName,
     /// Records the first admin's certificate; earlier releases wrote none.
     #[serde(default)]

@@ -37,7 +37,6 @@ use std::{
 /// For the databases, and for the version's command.
 const READ_WITHIN: Duration = Duration::from_secs(10);
 
-/// What was seen.
 pub struct Look {
     /// For the table.
     pub seen: GuardFacts,
@@ -106,7 +105,6 @@ pub fn write_opening(path: &Path, opening: &Opening, what: &str) -> Result<(), c
     append().map_err(|source| crate::error::CliError::Write { path: evidence.clone(), source })
 }
 
-/// Looks at everything.
 pub async fn look(settings: &Settings) -> Look {
     install_crypto();
     let mut details = Vec::new();
@@ -270,7 +268,7 @@ fn knowledge(settings: &Settings, state: &State, details: &mut Vec<String>) -> K
 struct Reading {
     version: Option<String>,
     busy: bool,
-    /// A ledger was made for this database at another place: it is a copy, or it was moved.
+    /// The fencing table was created for this database at another place: it is a copy, or it was moved.
     elsewhere: bool,
     /// None if not all could be read.
     schemas: Option<BTreeMap<DatabaseName, String>>,

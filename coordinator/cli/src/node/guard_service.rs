@@ -26,7 +26,6 @@ const AGAIN_AFTER: Duration = Duration::from_secs(15);
 /// In the data directory, while a start that was refused has not been tried again.
 pub const REFUSED: &str = "guard-refused";
 
-/// Makes the service.
 pub fn install(config: &Path) -> windows_service::Result<()> {
     install_as((NAME, "Lockkeeper boot guard"), config)
 }

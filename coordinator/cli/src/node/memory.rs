@@ -37,10 +37,8 @@ const WORKS_AFTER: Millis = Millis::from_secs(30);
 /// Some thousand versions.
 const LENGTH_MAX: u64 = 1024 * 1024;
 
-/// What is kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
-    /// Version of this form.
     pub form: u32,
     /// When a quorum was last heard, unix ms by this machine's clock.
     pub heard: u64,
@@ -57,7 +55,6 @@ pub struct Memory {
 /// A version with the schemas of all its databases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Taught {
-    /// The version.
     pub version: String,
     /// What they were when it was started.
     pub schemas: BTreeMap<DatabaseName, String>,
@@ -70,7 +67,6 @@ impl Memory {
         bytes.ok().flatten().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
     }
 
-    /// Writes it.
     pub fn write(&self, data: &Path) -> std::io::Result<()> {
         let bytes = serde_json::to_vec(&Self { form: 1, ..self.clone() }).map_err(std::io::Error::other)?;
         FsDisk::new(data.join(GUARD))?.replace(&bytes)

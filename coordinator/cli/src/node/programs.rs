@@ -13,7 +13,6 @@ use lockkeeper_core::{
 use lockkeeper_pages::Message;
 use std::collections::BTreeMap;
 
-/// See the module.
 pub struct NodePrograms {
     /// Whether this host's own policy lets the agent run commands of the cluster file.
     pub allowed: bool,

@@ -8,7 +8,6 @@ use lockkeeper_platform::signal::{SignalKind, signal};
 use std::future::Future;
 use tracing::{error, info};
 
-/// How standing in quarantine ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
     /// By a signal.

@@ -35,7 +35,6 @@ pub struct Recovery {
     pub survivors: BTreeSet<MemberName>,
     /// Where the logs of the other survivors end: term and index.
     pub logs: BTreeMap<MemberName, (u64, u64)>,
-    /// Why.
     pub reason: String,
     /// `host:port` of this node's agent.
     pub advertise: String,

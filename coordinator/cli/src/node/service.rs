@@ -45,12 +45,9 @@ const MESSAGES: &str = r"%SystemRoot%\Microsoft.NET\Framework64\v4.0.30319\Event
 /// The self-test's application ends by itself after this long, should its run be killed.
 const IDLE_FOR: Duration = Duration::from_secs(600);
 
-/// What a service of this program does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServiceRole {
-    /// The agent.
     Agent,
-    /// A boot guard.
     Guard,
     /// Nothing: it is the self-test's application.
     Idle,
@@ -168,7 +165,6 @@ async fn stop(name: &str) -> windows_service::Result<()> {
     Ok(())
 }
 
-/// Stops the service and starts it again.
 pub async fn restart(name: &str) -> windows_service::Result<()> {
     stop(name).await?;
     open(name, ServiceAccess::START)?.map_or(Ok(()), |service| service.start::<&str>(&[]))

@@ -56,7 +56,6 @@ pub async fn keep_telling<S: Future<Output = Option<&'static str>>>(_stuck: impl
 
 /// The loops of a running agent.
 pub struct Loops {
-    /// Whose they are.
     pub me: MemberName,
     /// Its signs of life, as it notes them itself.
     pub sightings: Arc<Sightings>,

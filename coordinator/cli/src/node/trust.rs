@@ -45,7 +45,6 @@ const PEERS_MAX: u64 = 256 * 1024;
 
 /// A node that may open its store.
 pub struct Trusted {
-    /// Who it is.
     pub identity: Identity,
     /// Which running of it this is.
     pub instance: AgentInstance,

@@ -31,7 +31,6 @@ const CONFIRMED_WITHIN: Duration = Duration::from_secs(3);
 /// Between two rounds, while an agent starts or a leader is elected.
 const AGAIN: Duration = Duration::from_millis(300);
 
-/// What came of asking.
 pub enum Word {
     /// A quorum confirmed this view, and it is about this host.
     Confirmed(Box<StatusView>),

@@ -8,7 +8,6 @@ use lockkeeper_core::{
 };
 use std::fmt::Write as _;
 
-/// The whole sheet.
 pub fn text(source: &StateSource, sheet: &Sheet, opening: Option<&Opening>, moment: &Moment) -> String {
     let mut text = String::new();
     // Writing into a text cannot fail.

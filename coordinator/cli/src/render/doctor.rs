@@ -6,7 +6,6 @@ use lockkeeper_core::{
     preflight::{FindingVerdict, count, text as findings},
 };
 
-/// The diagnosis.
 pub fn text(view: &DoctorView, moment: &Moment) -> String {
     let mut text = findings(&view.findings);
     if view.findings.is_empty() {

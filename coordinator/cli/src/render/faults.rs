@@ -5,7 +5,6 @@ use lockkeeper_core::fault::{Fault, Report, Severity};
 use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use std::fmt;
 
-/// A report for whoever reads.
 pub fn text(report: &Report, style: Style) -> String {
     if !style.errors_terminal {
         return report.text();

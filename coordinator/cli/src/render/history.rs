@@ -7,7 +7,6 @@ use super::{
 };
 use lockkeeper_core::view::{ChangeState, HistoryRollout, HistoryView, StepState};
 
-/// How much of each rollout is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
     /// One line.

@@ -15,7 +15,6 @@ use serde::Deserialize;
 /// `members --json`.
 #[derive(Debug, Deserialize)]
 pub struct MembersView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Members and witnesses.

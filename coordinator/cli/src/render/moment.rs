@@ -19,7 +19,6 @@ impl Moment {
         Self { now, zone: TimeZone::system() }
     }
 
-    /// The same zone at another moment.
     pub fn at(&self, now: u64) -> Self {
         Self { now, zone: self.zone.clone() }
     }

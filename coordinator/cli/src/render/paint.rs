@@ -2,7 +2,6 @@
 
 use lockkeeper_core::view::RolloutState;
 
-/// Paints, or does not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Paint(pub bool);
 
@@ -22,7 +21,6 @@ impl Paint {
         self.with("32", text)
     }
 
-    /// A heading.
     pub fn strong(self, text: &str) -> String {
         self.with("1", text)
     }

@@ -21,7 +21,6 @@ const BAR: usize = 20;
 /// Reasons shown beside the status; `--why` shows all.
 const SHOWN: usize = 3;
 
-/// The whole status.
 pub fn text(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -> String {
     let mut lines = vec![head(view, moment, paint)];
     if let Some(rollout) = &view.rollout {

@@ -14,18 +14,15 @@ const GAP: &str = "  ";
 const NOTHING: &str = "-";
 
 impl Table {
-    /// A table with these columns.
     pub fn new<const N: usize>(heading: [&'static str; N]) -> Self {
         Self { heading: heading.to_vec(), rows: Vec::new() }
     }
 
-    /// Adds a row.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
         let shown = |cell: String| if cell.is_empty() { NOTHING.to_owned() } else { cell.replace('\n', " ") };
         self.rows.push(cells.into_iter().map(shown).collect());
     }
 
-    /// Removes a column.
     pub fn hide(&mut self, heading: &str) {
         let Some(at) = self.heading.iter().position(|name| *name == heading) else { return };
         self.heading.remove(at);

@@ -7,7 +7,6 @@ use serde::Deserialize;
 /// `changes --json`.
 #[derive(Debug, Deserialize)]
 pub struct ChangeList {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Changed settings of the shown rollout.
@@ -18,7 +17,7 @@ pub struct ChangeList {
 /// Longest captured value that is shown; `--json` has all of it.
 const CAPTURED_MAX: usize = 60;
 
-/// The ledger, open entries first.
+/// The temporary changes, those to be reverted first.
 pub fn text(list: &ChangeList, moment: &Moment) -> String {
     let open = list.temporary_changes.iter().filter(|o| o.state == ChangeState::ToRevert).count();
     let mut text = String::new();

@@ -26,7 +26,6 @@ fn unknown_space(report: &TrialReport) -> Option<String> {
         .map(|text| format!("warning: {text}; check that, and state it with --disk-space"))
 }
 
-/// What came of them.
 pub fn text(tried: &Tried, paint: Paint) -> String {
     let mut text = String::new();
     for (database, trial) in &tried.trials {

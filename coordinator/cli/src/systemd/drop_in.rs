@@ -26,7 +26,6 @@ const ORDER: [&str; 2] = ["Wants=lockkeeper-guard-%n", "After=lockkeeper-guard-%
 /// The command that decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuardCommand {
-    /// The program.
     pub program: String,
     /// This node's settings.
     pub settings: String,

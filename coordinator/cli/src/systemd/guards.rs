@@ -166,9 +166,7 @@ pub fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
 /// A guard before a unit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct InstalledGuard {
-    /// The unit.
     pub unit: String,
-    /// The file that says so.
     pub file: PathBuf,
     /// The program it names; empty if the guard's own unit is missing.
     pub program: String,

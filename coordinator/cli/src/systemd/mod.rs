@@ -12,7 +12,6 @@ use crate::error::CliError;
 use lockkeeper_adapters::systemd::{Manager, ManagerError};
 use std::path::{Path, PathBuf};
 
-/// The way to systemd.
 #[derive(Debug, Clone)]
 pub struct Systemd {
     /// Where its directories begin.

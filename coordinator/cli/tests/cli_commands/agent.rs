@@ -34,17 +34,13 @@ use tonic::{Request, Response, Status};
 pub struct Script {
     /// Views other than the status, by the call's name.
     pub views: BTreeMap<&'static str, String>,
-    /// What `plan` answers.
     pub plan: OperatorPlanReply,
-    /// What `check` answers.
     pub check: OperatorCheckReply,
     /// What `trial` answers, one after the other; the last one again and again.
     pub trials: Vec<OperatorTrialReply>,
-    /// What every change answers.
     pub reply: OperatorReply,
     /// What every call answers instead, if set.
     pub refuse: Option<Status>,
-    /// What `token create` answers.
     pub token: OperatorTokenCreateReply,
     /// Answers a certificate request.
     #[allow(clippy::type_complexity, reason = "one closure, in a test")]
@@ -78,7 +74,6 @@ pub fn rejected(rejection: Rejection) -> OperatorReply {
 }
 
 impl Agent {
-    /// Shows this status.
     pub fn new(status: &str) -> Self {
         let script = Script { reply: applied(4800, None), ..Script::default() };
         Self {
@@ -95,12 +90,10 @@ impl Agent {
         self.servers.push(tokio::spawn(server).abort_handle());
     }
 
-    /// Sets something in the script.
     pub fn set(&self, set: impl FnOnce(&mut Script)) {
         set(&mut self.script.lock().unwrap());
     }
 
-    /// What it was asked so far.
     pub fn asked(&self) -> Vec<String> {
         self.script.lock().unwrap().asked.clone()
     }

@@ -63,7 +63,6 @@ pub fn nowhere(view: &str) -> String {
         .fold(view.to_owned(), |text, host| text.replace(&format!("{host}:7440"), NOBODY))
 }
 
-/// How a run ended.
 #[derive(Debug)]
 pub struct Ran {
     pub code: i32,
@@ -163,7 +162,6 @@ impl Bed {
     }
 }
 
-/// Waits for the end of a process.
 pub async fn ended(child: Child) -> Ran {
     let output =
         tokio::time::timeout(LIMIT, child.wait_with_output()).await.expect("it ends in time").unwrap();

@@ -76,7 +76,7 @@ async fn a_step_is_explained_from_the_rollout() {
     assert!(step.out.contains("upgrade-database main") && step.out.contains("not known"), "{}", step.out);
     let missing = bed.run(&["explain", "99"]).await.ends(1);
     assert!(missing.err.contains("error[LK7015] rollout 4650 has no step 99"), "{}", missing.err);
-    // A plan in order, but of another night: the file is enough.
+    // A valid plan, but of another rollout: the file is enough.
     bed.write("other.plan", &crate::bed::plan_text("26.5.0"));
     let words = ["explain", "12", "--plan", "other.plan"];
     let other = bed.run(&words).await.ends(0);

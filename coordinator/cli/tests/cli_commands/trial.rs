@@ -1,4 +1,4 @@
-//! `trial`: it is followed to its end, and the exit code says what it tells of the night.
+//! `trial`: it is followed to its end, and the exit code says what it predicts for the upgrade.
 
 use crate::bed::{Bed, IDLE};
 use lockkeeper_proto::pb::OperatorTrialReply;

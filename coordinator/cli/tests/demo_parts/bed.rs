@@ -188,7 +188,6 @@ impl Drop for Part {
     }
 }
 
-/// Runs to the end.
 pub fn done(command: &mut Command) -> Output {
     command.output().unwrap()
 }

@@ -125,7 +125,7 @@ pub fn figures(bed: &Bed) -> serde_json::Value {
     serde_json::from_slice(&printed.stdout).unwrap()
 }
 
-/// The figures, and what else a whole demo reports: all that was changed was given back, nobody was shut out.
+/// The figures, and what else a whole demo reports: every temporary change was reverted, and there were no late writes.
 fn report(figures: &serde_json::Value, state: &str, changed: u64) -> serde_json::Value {
     let mut report = figures.clone();
     report["late_writes"] = serde_json::json!({"attempted": 0, "landed": 0});

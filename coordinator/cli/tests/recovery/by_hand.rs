@@ -100,7 +100,8 @@ fn in_the_middle_of_an_upgrade_one_data_directory_brings_the_site_back_by_hand()
         assert!(seen.contains(part), "{part:?} is missing:\n{seen}");
     }
 
-    // 2. and 4.: holder out (its process ends by itself or is ended), the set back beside.
+    // 2. and 4.: lock the migration out (its process ends by itself or is killed), then restore the backup beside the
+    // database.
     let rollout = &sheets[0]["rollout"];
     demo.signal("app migrate", rustix::process::Signal::KILL);
     wait_for("the tool to be gone", || demo.pids("app migrate").is_empty().then_some(()));

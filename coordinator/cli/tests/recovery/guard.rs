@@ -55,8 +55,8 @@ pub fn before_the_rollout(demo: &Demo) -> PathBuf {
     before
 }
 
-/// That host is booted while a grant is open and every agent is dead. Its own disk knows of no rollout; the ledger
-/// beside the database does.
+/// That host is booted during a migration attempt while every agent is dead. Its own disk knows of no rollout; the
+/// fencing table beside the database does.
 pub fn refused_during_the_upgrade(demo: &Demo, before: &Path) {
     fs::remove_dir_all(demo.data("n3")).unwrap();
     copy(before, &demo.data("n3"));

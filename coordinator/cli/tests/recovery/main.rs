@@ -1,5 +1,5 @@
-//! The bad night with real processes: no quorum, one data directory, a group founded anew. One demo at a time: several
-//! would starve each other on two cores.
+//! Disaster recovery with real processes: no quorum, one data directory, a newly founded group. One demo at a time:
+//! several would starve each other on two cores.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails, helpers included")]
 

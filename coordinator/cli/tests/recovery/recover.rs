@@ -212,7 +212,7 @@ fn two_of_three_are_destroyed_in_the_migration_and_recover_finishes_it() {
     for change in rollout["owed"].as_array().unwrap() {
         assert_eq!(change["state"], "restored", "{end:#}");
     }
-    // The door was shut once more, by the new generation, before it was opened.
+    // The new generation repeated the lockout before it unlocked the database.
     let step = |action: &str| {
         let all = rollout["steps"].as_array().unwrap();
         all.iter().find(|step| step["action"] == action && step["undo"] == false).cloned().unwrap()

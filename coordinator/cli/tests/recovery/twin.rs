@@ -98,8 +98,8 @@ fn copys_view(demo: &Demo) -> Option<Value> {
     (view["stale"] == false).then_some(view)
 }
 
-/// Until the copy stands, refused by the ledger at a step it tries for at least the `attempt`th time. Answers every step
-/// that was refused.
+/// Waits until the fencing table refuses the copy at a step that it tries for at least the `attempt`th time. Returns
+/// every step that was refused.
 fn refused(demo: &Demo, attempt: u64) -> Vec<u64> {
     let view = wait_for("the copy to be refused", || {
         let view = copys_view(demo)?;

@@ -10,9 +10,7 @@ use serde::Serialize;
 /// Who acts: stands in every audit and corruption row and in every log line.
 #[derive(Debug, Clone)]
 pub struct Who {
-    /// The member the process runs on.
     pub member: MemberName,
-    /// Its process id.
     pub pid: u32,
     /// The version it was started as.
     pub version: AppVersion,
@@ -80,7 +78,6 @@ impl AppLog {
         Ok(Self { lines, who: Who { member, pid: std::process::id(), version, token } })
     }
 
-    /// Who writes.
     pub fn who(&self) -> &Who {
         &self.who
     }

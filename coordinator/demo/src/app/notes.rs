@@ -7,7 +7,6 @@ use super::work::{self, Rounds, Split};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use serde::{Deserialize, Serialize};
 
-/// A note as it is sent to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Note {
     /// Its number, given once.
@@ -53,7 +52,6 @@ impl Draft {
     }
 }
 
-/// Reads one note.
 pub fn read(connection: &Connection, version: AppVersion, id: i64) -> rusqlite::Result<Option<Note>> {
     match version {
         AppVersion::V1 => connection

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-/// A version of the application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AppVersion {
     /// 1.0: a note is one text.
@@ -15,7 +14,6 @@ pub enum AppVersion {
     V2,
 }
 
-/// A text that is no version of the application.
 #[derive(Debug, thiserror::Error)]
 #[error("found {0:?}; the application has the versions 1.0 and 2.0")]
 pub struct UnknownVersion(String);

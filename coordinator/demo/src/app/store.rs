@@ -36,7 +36,6 @@ pub const COMMON_TABLES: &str = "
         else 'untouched' end as verdict;
 ";
 
-/// What an audit row says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum What {
     /// The application started to serve.
@@ -90,7 +89,6 @@ pub fn schema_version(connection: &Connection) -> rusqlite::Result<Option<i64>> 
     connection.query_row("select version from schema_version", [], |row| row.get(0)).optional()
 }
 
-/// Adds an audit row.
 pub fn audit(connection: &Connection, who: &Who, what: What, detail: &str) -> rusqlite::Result<()> {
     connection.execute(
         "insert into audit (at, member, pid, version, token, what, detail) values (?1, ?2, ?3, ?4, ?5, ?6, ?7)",

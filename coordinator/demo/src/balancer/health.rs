@@ -43,7 +43,6 @@ pub enum Op {
 }
 
 impl Op {
-    /// The number `show servers state` prints.
     pub fn number(self) -> u8 {
         match self {
             Op::Down => 0,
@@ -56,15 +55,9 @@ impl Op {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckResult {
     /// 2xx or 3xx.
-    Passed {
-        /// The HTTP status.
-        status: u16,
-    },
+    Passed { status: u16 },
     /// Another status.
-    Status {
-        /// The HTTP status.
-        status: u16,
-    },
+    Status { status: u16 },
     /// No connection.
     Refused,
     /// Connected, and no answer in time.
@@ -85,7 +78,6 @@ impl CheckResult {
         }
     }
 
-    /// The HTTP status, if there was one.
     pub fn status(self) -> Option<u16> {
         match self {
             CheckResult::Passed { status } | CheckResult::Status { status } => Some(status),
@@ -98,7 +90,6 @@ impl CheckResult {
     }
 }
 
-/// A server's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServerHealth {
     admin: Admin,
@@ -118,12 +109,10 @@ impl Default for ServerHealth {
 }
 
 impl ServerHealth {
-    /// What the operator wants.
     pub fn admin(&self) -> Admin {
         self.admin
     }
 
-    /// Whether it counts as up.
     pub fn op(&self) -> Op {
         self.op
     }
@@ -133,7 +122,6 @@ impl ServerHealth {
         self.points
     }
 
-    /// The last check's outcome.
     pub fn last(&self) -> Option<CheckResult> {
         self.last
     }

@@ -3,7 +3,6 @@
 use super::health::Admin;
 use serde::Serialize;
 
-/// One line.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum LogLine<'a> {
@@ -15,7 +14,6 @@ pub enum LogLine<'a> {
     Command {
         /// When, Unix milliseconds.
         at: u64,
-        /// As received.
         command: &'a str,
         /// Empty means done; a table that was shown is not repeated here.
         answer: &'a str,
@@ -31,9 +29,7 @@ pub struct LoggedRequest<'a> {
     pub end: u64,
     /// The client's port.
     pub client: u16,
-    /// The method.
     pub method: &'a str,
-    /// The path.
     pub path: &'a str,
     /// Where it went; none if nowhere.
     pub server: Option<&'a str>,
@@ -45,7 +41,6 @@ pub struct LoggedRequest<'a> {
     pub fault: Option<BalancerFault>,
 }
 
-/// Why the balancer answered itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BalancerFault {
@@ -77,14 +72,11 @@ impl BalancerFault {
     }
 }
 
-/// A server's state after a change.
 #[derive(Debug, Serialize)]
 pub struct State<'a> {
     /// When, Unix milliseconds. Taken under the lock that picks servers: no request picked before it sees it.
     pub at: u64,
-    /// The server.
     pub server: &'a str,
-    /// What the operator wants.
     pub admin: Admin,
     /// HAProxy's bits for it: 0 ready, 1 maint, 8 drain.
     pub admin_bits: u8,

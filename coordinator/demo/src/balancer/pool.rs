@@ -16,9 +16,7 @@ pub struct ServerIndex(pub usize);
 pub struct PoolServer {
     /// Its name; also its cookie.
     pub name: MemberName,
-    /// Where it listens.
     pub addr: SocketAddr,
-    /// Its state.
     pub health: ServerHealth,
     /// Requests there now, and the most there ever were.
     pub sessions: Gauge,
@@ -51,7 +49,6 @@ impl PoolServer {
 pub struct HoldServer {
     /// Whether it is enabled.
     pub ready: bool,
-    /// Requests that ever waited at it.
     pub total: u64,
 }
 
@@ -78,11 +75,8 @@ impl Gauge {
 /// A server picked for a request.
 #[derive(Debug, Clone)]
 pub struct Pick {
-    /// Which one.
     pub place: ServerIndex,
-    /// Where it listens.
     pub addr: SocketAddr,
-    /// Its name.
     pub name: MemberName,
     /// Whether the request's own cookie chose it; otherwise the answer sets the cookie.
     pub persistent: bool,
@@ -137,7 +131,6 @@ impl Pool {
         &self.servers
     }
 
-    /// Finds a server by name.
     pub fn find(&self, name: &str) -> Option<ServerIndex> {
         self.servers.iter().position(|server| server.name.as_str() == name).map(ServerIndex)
     }

@@ -46,7 +46,6 @@ const HOP_BY_HOP: [&str; 8] = [
     "content-length",
 ];
 
-/// The running balancer.
 pub struct Balancer {
     backend: BalancerName,
     pool: Mutex<Pool>,
@@ -63,7 +62,6 @@ impl Balancer {
         Self { backend, pool, log, shutdowns, started_at: unix_ms() }
     }
 
-    /// The backend's name.
     pub fn backend(&self) -> &BalancerName {
         &self.backend
     }
@@ -83,7 +81,6 @@ impl Balancer {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The log.
     pub fn log(&self) -> &LineLog {
         &self.log
     }

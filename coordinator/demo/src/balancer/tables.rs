@@ -97,7 +97,6 @@ pub fn servers_conn(balancer: &Balancer) -> String {
     table
 }
 
-/// Which lines of `show stat` are wanted.
 #[derive(Debug, Clone, Copy)]
 pub struct StatFilter {
     /// HAProxy's bits: 2 backends, 4 servers; -1 all.
@@ -107,7 +106,6 @@ pub struct StatFilter {
 }
 
 impl StatFilter {
-    /// Every line.
     pub const ALL: Self = Self { kinds: -1, server: -1 };
 
     fn has_server(self, id: u32) -> bool {

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
-/// One line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum RecordLine {
@@ -26,13 +25,9 @@ pub enum RecordLine {
         scheduled: u64,
     },
     /// Lines that found no room; written by the log itself.
-    LinesLost {
-        /// How many.
-        lost: u64,
-    },
+    LinesLost { lost: u64 },
 }
 
-/// One request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestRecord {
     /// Its place in the schedule, from 0.
@@ -47,13 +42,9 @@ pub struct RequestRecord {
     pub sent_us: u64,
     /// `done_at` on the monotonic clock, microseconds.
     pub done_us: u64,
-    /// Which kind of user.
     pub kind: Kind,
-    /// The method.
     pub method: String,
-    /// The path.
     pub path: String,
-    /// The answer's status.
     pub status: Option<u16>,
     /// Why there is no answer.
     pub error: Option<String>,

@@ -30,19 +30,16 @@ pub struct Summary {
     pub incomplete: Option<String>,
 }
 
-/// A stretch of failures.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Span {
     /// The first failed request was sent, Unix milliseconds.
     pub from: u64,
     /// The last one ended.
     pub to: u64,
-    /// How many.
     pub failed: u64,
 }
 
 impl Summary {
-    /// Reads the lines of one log.
     pub fn of(lines: &[RecordLine]) -> Self {
         let records: Vec<&RequestRecord> = records(lines).collect();
         let ok = records.iter().filter(|record| record.ok()).count() as u64;
@@ -61,7 +58,6 @@ impl Summary {
     }
 }
 
-/// The requests of a log.
 pub fn records(lines: &[RecordLine]) -> impl Iterator<Item = &RequestRecord> {
     lines.iter().filter_map(|line| match line {
         RecordLine::Request(record) => Some(&**record),

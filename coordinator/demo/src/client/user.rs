@@ -23,7 +23,6 @@ pub struct User {
 pub struct UserRequest {
     /// GET or POST.
     pub method: Method,
-    /// The path.
     pub path: String,
     /// The body; empty for GET.
     pub body: Bytes,
@@ -34,7 +33,6 @@ impl User {
         Self { kind, target, kept: Mutex::new(VecDeque::new()), jar: Mutex::new(None) }
     }
 
-    /// Which kind of user.
     pub fn kind(&self) -> Kind {
         self.kind
     }

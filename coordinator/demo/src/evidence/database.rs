@@ -9,39 +9,29 @@ use std::path::{Path, PathBuf};
 /// One row of the application's audit, in the order of commits.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct AuditRow {
-    /// Its number.
     pub id: i64,
     /// When, Unix milliseconds.
     pub at: u64,
-    /// Who.
     pub member: String,
-    /// Which process.
     pub pid: u32,
-    /// As which version.
     pub version: String,
     /// Under which token.
     pub token: Option<String>,
-    /// What.
     pub what: String,
 }
 
-/// The live database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Live {
-    /// Its file.
     pub file: String,
-    /// The schema's version.
     pub schema: i64,
     /// Who did what.
     pub audit: Vec<AuditRow>,
-    /// Misuse the application found.
     pub corruption: Vec<String>,
 }
 
 /// The plan's backup set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
-    /// Its name.
     pub set: String,
     /// Whether a proof by restore lies beside it.
     pub proven: bool,
@@ -54,11 +44,9 @@ pub struct Backup {
 /// A file in which an upgrade began and that was cut off before it ended on the live database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CutOff {
-    /// Its name.
     pub file: String,
     /// The upgrade's run.
     pub run: String,
-    /// Under which token.
     pub token: Option<String>,
     /// Notes it had migrated in the end.
     pub done: u64,
@@ -102,7 +90,6 @@ impl CutOff {
 }
 
 impl Live {
-    /// Reads the live database of a directory.
     pub fn read(db: &Path) -> anyhow::Result<Self> {
         let path = crate::figures::live_file(db)?;
         let connection = open(&path)?;

@@ -1,5 +1,5 @@
-//! What an upgrader wrote after it was shut out, counted by the application's own marks: how far it had come when the
-//! next one took the database up, and how far it was in the end in the file that was cut off.
+//! What an upgrader wrote after it was locked out, counted by the application's own marks: how far it had come when the
+//! next one took the database over, and how far it was in the end in the file that was cut off.
 
 use super::{AppEvent, AuditRow, Evidence};
 use serde::Serialize;
@@ -7,16 +7,15 @@ use serde::Serialize;
 /// Notes that the migration rewrites with one commit.
 const BATCH: u64 = 50;
 
-/// Commits of upgraders that were shut out.
+/// Commits of upgraders that were locked out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct LateWrites {
-    /// Commits after the holder was shut out, wherever they went.
+    /// Commits after the migrating node was locked out, wherever they went.
     pub attempted: u64,
     /// Those that are in the live database.
     pub landed: u64,
 }
 
-/// Counts them.
 pub fn late_writes(evidence: &Evidence) -> LateWrites {
     let events: Vec<&AppEvent> = evidence.apps.values().flatten().collect();
     let diverted = |cut: &super::CutOff| {

@@ -5,18 +5,14 @@ use lockkeeper_core::ids::MemberName;
 use serde::{Deserialize, de::DeserializeOwned};
 use std::path::Path;
 
-/// A line of an application's log.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct AppEvent {
     /// Its word, such as `ready`.
     pub event: String,
     /// When, Unix milliseconds.
     pub at: u64,
-    /// Which process.
     pub pid: u32,
-    /// As which version.
     pub version: String,
-    /// Under which token.
     pub token: Option<String>,
     /// The rest.
     pub text: String,
@@ -27,7 +23,6 @@ pub struct AppEvent {
 pub struct ServerState {
     /// When, Unix milliseconds.
     pub at: u64,
-    /// The server.
     pub server: MemberName,
     /// HAProxy's bits: 0 ready, 1 maint, 8 drain.
     pub admin_bits: u8,
@@ -56,11 +51,9 @@ pub struct BalancerRequest {
     pub end: u64,
     /// Where it went; none if nowhere.
     pub server: Option<MemberName>,
-    /// The answer's status.
     pub status: u16,
 }
 
-/// An application's log.
 pub fn app_events(path: &Path) -> anyhow::Result<Vec<AppEvent>> {
     lines(path, |_| true)
 }

@@ -1,5 +1,5 @@
 //! What a finished demo left behind, read once for the invariants: logs, databases, release trees, agents' stores, and
-//! the group's own record of the rollout. Judges nothing.
+//! the group's own record of the rollout. Nothing is checked here.
 
 mod database;
 mod late;
@@ -35,7 +35,6 @@ pub struct Evidence {
     pub passed: Vec<BalancerRequest>,
     /// What users sent and were answered, in the order it was sent.
     pub requests: Vec<client::RequestRecord>,
-    /// The live database.
     pub live: Live,
     /// Files that were taken away from an upgrader while it was at work.
     pub cut_off: Vec<CutOff>,
@@ -45,16 +44,13 @@ pub struct Evidence {
     pub old_releases: BTreeMap<MemberName, (String, String)>,
     /// Each agent's state by log index, replayed from its store.
     pub stores: BTreeMap<MemberName, Replayed>,
-    /// The figures of the report.
     pub figures: Figures,
 }
 
 /// What was noted while the demo ran and cannot be read off the files afterwards.
 #[derive(Debug)]
 pub struct Noted {
-    /// The plan.
     pub plan: Plan,
-    /// The rollout's last view.
     pub rollout: RolloutView,
     /// Hashes of the old release on every member, taken before the rollout.
     pub old_releases: BTreeMap<MemberName, String>,

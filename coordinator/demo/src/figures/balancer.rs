@@ -10,7 +10,6 @@ use std::path::Path;
 pub struct StateChange {
     /// When, Unix milliseconds.
     pub at: u64,
-    /// The server.
     pub server: MemberName,
     /// Whether it takes requests without a cookie.
     pub takes_new: bool,

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 /// The live database, and what was cut off beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Database {
-    /// The schema's version.
     pub schema: i64,
     /// Upgrades begun and ended on the live database.
     pub database_upgrades: u64,
@@ -24,14 +23,13 @@ pub struct Database {
     pub corruption: Vec<String>,
     /// Notes acknowledged or seeded that are not there.
     pub rows_lost: u64,
-    /// Files behind a shut door, and what was written to them after they were cut off.
+    /// Files that a lockout cut off, and what was written to them afterwards.
     pub fenced: Vec<Fenced>,
 }
 
-/// A database file that was renamed away from under its holder.
+/// A database file that was renamed while the migration had it open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Fenced {
-    /// Its name.
     pub file: String,
     /// Upgrades that ended there: diverted, not lost in the live one.
     pub upgrades: u64,
@@ -73,7 +71,7 @@ impl Database {
     }
 }
 
-/// The live database: what `current` points to, or, while a door is shut, the newest file that was not cut off.
+/// The live database: what `current` points to, or, during a lockout, the newest file that was not cut off.
 pub fn live_file(db: &Path) -> anyhow::Result<PathBuf> {
     if let Ok(live) = std::fs::canonicalize(db.join("current")) {
         return Ok(live);

@@ -23,13 +23,11 @@ pub use timeline::Lane;
 /// Everything that can be read off the files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Figures {
-    /// The client's requests.
     pub requests: Requests,
     /// The sum of the outages as the client met them, milliseconds.
     pub outage_ms: u64,
     /// The outages in the balancer's log during the client's run.
     pub windows: Vec<Window>,
-    /// What the databases say.
     #[serde(flatten)]
     pub database: Database,
     /// What each member did when, in the order of their names.

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 /// The client's requests, counted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Requests {
-    /// All.
     pub total: u64,
     /// Answered or acknowledged.
     pub ok: u64,

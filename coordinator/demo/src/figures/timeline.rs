@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// What a member is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
@@ -45,15 +44,12 @@ const PICTURE_WIDTH: u64 = 60;
 /// A member's phases, one after the other, without gaps from the client's first request to its last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Lane {
-    /// The member.
     pub member: MemberName,
-    /// Its phases.
     pub segments: Vec<Segment>,
     /// The same as text: each character is the phase at that moment of the run.
     pub picture: String,
 }
 
-/// One phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Segment {
     /// From when, Unix milliseconds.

@@ -118,7 +118,7 @@ pub fn schema_forward(evidence: &Evidence) -> Vec<String> {
     found
 }
 
-/// While the door was shut nobody but the holder was in the database.
+/// During the lockout only the migrating node used the database.
 pub fn locked_out(evidence: &Evidence) -> Vec<String> {
     let mut found = Vec::new();
     for (begin, end) in upgrades(&evidence.live.audit) {
@@ -133,7 +133,7 @@ pub fn locked_out(evidence: &Evidence) -> Vec<String> {
         }
         return found;
     };
-    // Not opened again: shut until all was over.
+    // Without an unlock, the lockout lasted to the end.
     let unlocks = evidence.rollout.steps.iter().filter(|step| step.is(ActionKind::Unlock));
     let open = unlocks.filter_map(|step| step.began).min().unwrap_or(evidence.figures.client.to);
     for (member, events) in &evidence.apps {

@@ -14,7 +14,8 @@ pub fn old_kept(evidence: &Evidence) -> Vec<String> {
     changed.map(|(member, _)| format!("release {} of {member} was changed", evidence.plan.from)).collect()
 }
 
-/// At an end nothing is owed, and the balancer has every server as it was. A halt leaves all as it is, on purpose.
+/// At the end every temporary change is reverted, and the balancer has every server as it was. A halt leaves all as it
+/// is, on purpose.
 pub fn changes_reverted(evidence: &Evidence) -> Vec<String> {
     if ![RolloutState::Completed, RolloutState::Aborted, RolloutState::Restored]
         .contains(&evidence.rollout.state)

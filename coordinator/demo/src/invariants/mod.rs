@@ -1,5 +1,5 @@
-//! Whether what must always hold did hold, judged from what the demo left behind. Each is a function of the evidence
-//! that answers what it found wrong; the names are those of the project's list of invariants.
+//! Checks the invariants against what the demo left behind. Each is a function of the evidence that returns what it
+//! found wrong; the names are those of the project's list of invariants.
 //!
 //! Nothing here asks an agent, and nothing here is shared with the code that acts.
 
@@ -25,18 +25,13 @@ struct Invariant {
 /// What was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CheckedInvariants {
-    /// How many were checked.
     pub checked: usize,
-    /// Those that did not hold.
     pub violated: Vec<Violation>,
 }
 
-/// One that did not hold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// Its name.
     pub name: &'static str,
-    /// What contradicts it.
     pub found: Vec<String>,
 }
 
@@ -64,7 +59,6 @@ const ALL: [Invariant; 18] = [
     Invariant { name: "success_is_proven", check: decisions::success_is_proven },
 ];
 
-/// Checks all of them.
 pub fn check(evidence: &Evidence) -> CheckedInvariants {
     let mut violated = Vec::new();
     for Invariant { name, check } in &ALL {

@@ -98,7 +98,6 @@ impl Backend {
         Self::all(files).find(|backend| backend.name() == name)
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         self.own.first().map_or("", |head| head.word(1))
     }

@@ -15,7 +15,6 @@ pub use syntax::{Directive, parse};
 /// An `upstream` block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upstream {
-    /// Its name.
     pub name: String,
     /// The file that holds the block.
     pub file: String,
@@ -50,7 +49,6 @@ impl UpstreamServer {
         })
     }
 
-    /// Whether it has this address.
     pub fn is(&self, address: &str) -> bool {
         with_port(&self.address).eq_ignore_ascii_case(&with_port(address))
     }
@@ -75,12 +73,9 @@ pub fn upstreams(dump: &str) -> Vec<Upstream> {
     Configuration::read(dump).upstreams()
 }
 
-/// One file of a configuration.
 #[derive(Debug)]
 pub struct File {
-    /// Its path, as nginx names it.
     pub path: String,
-    /// Its content.
     pub text: String,
     directives: Vec<Directive>,
 }

@@ -10,11 +10,8 @@ use std::{cmp::Reverse, collections::BTreeMap};
 /// One changed piece of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The file's path.
     pub file: String,
-    /// What it had.
     pub before: String,
-    /// What it has instead.
     pub after: String,
 }
 

@@ -12,7 +12,6 @@ pub struct Directive {
     pub words: Vec<(String, Range<usize>)>,
     /// From the name to the `;` or `{`, inclusive.
     pub span: Range<usize>,
-    /// The content of its block.
     pub block: Vec<Directive>,
 }
 

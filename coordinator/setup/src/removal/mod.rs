@@ -20,7 +20,6 @@ use std::{
 /// What Lockkeeper has on one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traces {
-    /// Its record.
     pub record: BTreeSet<RecordEntry>,
     /// What is there now, whoever put it there. Logins, access rules and the lines of holds are known only from the record.
     pub present: BTreeSet<RecordEntry>,
@@ -57,16 +56,13 @@ pub struct ServerSeen {
     pub locked: Vec<String>,
 }
 
-/// Everything that was seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RemovalSite {
-    /// Of each host.
     pub hosts: BTreeMap<MemberName, Traces>,
     /// Of each database server; empty unless [`Self::needs_database`].
     pub servers: Vec<ServerSeen>,
 }
 
-/// Why something stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Why {
@@ -82,10 +78,8 @@ pub enum Why {
     Local,
 }
 
-/// Something that stays.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct KeptItem {
-    /// The reason.
     pub kind: Why,
     /// Its host; empty if it is on none of the cluster's.
     pub host: String,
@@ -98,7 +92,6 @@ pub struct KeptItem {
 pub enum RemovalAction {
     /// Add to the record what a later run could no longer find out.
     Note(Vec<RecordEntry>),
-    /// Remove this.
     Remove(RecordEntry),
     /// Stop the agent, now and for later boots.
     StopAgent,

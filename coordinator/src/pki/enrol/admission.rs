@@ -12,21 +12,15 @@ use super::{EnrolError, JoinAsk};
 /// tries at most five addresses for ten seconds each.
 const REPEAT_WINDOW_MS: u64 = 60_000;
 
-/// What to do with an ask.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Admission {
     /// Commit this, then issue the certificate.
     New(Enrol),
     /// It was committed before and the answer was lost: issue the certificate again.
-    Repeat {
-        /// The number it has.
-        node_id: NodeId,
-        /// The incarnation it has.
-        incarnation: Incarnation,
-    },
+    Repeat { node_id: NodeId, incarnation: Incarnation },
 }
 
-/// Judges `ask` by the group's `state` at `now` (the group's clock, not the joiner's).
+/// Checks `ask` against the group's `state` at `now` (the group's clock, not the joiner's).
 pub fn admit(state: &State, ask: &JoinAsk, now: LogTime) -> Result<Admission, EnrolError> {
     let group = state.group.as_ref().ok_or_else(|| EnrolError::Unavailable("no group yet".to_owned()))?;
     if group.cluster != ask.cluster {

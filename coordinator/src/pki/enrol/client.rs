@@ -25,7 +25,6 @@ const JOIN_DEADLINE: Duration = Duration::from_secs(10);
 pub struct Joiner {
     /// Where peers will reach it, `host:port`.
     pub address: String,
-    /// Its build.
     pub agent_version: String,
     /// Digest of its sealed fingerprint.
     pub fingerprint: Digest,
@@ -34,15 +33,10 @@ pub struct Joiner {
 /// What a machine has after joining. [`Joined::save`] it before anything else.
 #[derive(Debug)]
 pub struct Joined {
-    /// Its number.
     pub node_id: NodeId,
-    /// Its name.
     pub member: MemberName,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
-    /// The group's generation.
     pub generation: Generation,
-    /// Certificate, key and roots.
     pub credentials: Credentials,
     /// Set when it is to be a voter.
     pub issuing: Option<IssuingCa>,

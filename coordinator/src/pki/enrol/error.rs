@@ -8,7 +8,6 @@ use super::super::error::PkiError;
 /// Why a machine did not become a node. No variant repeats the secret.
 #[derive(Debug, thiserror::Error)]
 pub enum EnrolError {
-    /// No token has this secret.
     #[error("LK4301: unknown join token")]
     UnknownToken,
     /// By the group's clock.
@@ -20,16 +19,12 @@ pub enum EnrolError {
     /// The secret belongs to another name.
     #[error("LK4304: the join token was made for another member")]
     OtherMember,
-    /// The token is for another group.
     #[error("LK4305: the join token was made for another cluster")]
     OtherCluster,
-    /// The request is not in order.
     #[error("LK4306: the join request cannot be used: {0}")]
     BadRequest(String),
-    /// Nobody who can decide now.
     #[error("LK4307: the cluster is unavailable: {0}")]
     Unavailable(String),
-    /// The answer is not in order.
     #[error("LK4308: the group's answer cannot be used: {0}")]
     BadAnswer(String),
     /// None of the token's addresses let us in.
@@ -40,10 +35,7 @@ pub enum EnrolError {
     },
     /// Called on a connection that has an identity already.
     #[error("LK4310: only a machine without certificate may enrol, this is {found}")]
-    HasIdentity {
-        /// Who it is.
-        found: String,
-    },
+    HasIdentity { found: String },
     /// Making the certificate or reading a key failed.
     #[error("LK4311: the certificate could not be made")]
     Pki(#[source] PkiError),
@@ -56,7 +48,6 @@ impl EnrolError {
         "LK4311",
     ];
 
-    /// The stable code; the message begins with it.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::UnknownToken => "LK4301",

@@ -41,11 +41,8 @@ pub struct JoinAsk {
 /// What the group gives a new node.
 #[derive(Debug)]
 pub struct Admitted {
-    /// Its number.
     pub node_id: NodeId,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
-    /// The group's generation.
     pub generation: Generation,
     /// Its certificate, then the issuer without the root; DER.
     pub chain: Vec<Vec<u8>>,
@@ -60,9 +57,7 @@ pub struct Admitted {
 /// A node that is already there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnrolledPeer {
-    /// Its name.
     pub member: MemberName,
-    /// Its number.
     pub node_id: NodeId,
     /// `host:port` of its agent.
     pub address: String,

@@ -17,7 +17,6 @@ const VERSION_BYTES_MAX: usize = 64;
 /// Bytes of `host:port`: a DNS name has at most 253.
 const ADDRESS_BYTES_MAX: usize = 260;
 
-/// The service over a group.
 pub struct EnrolService(Arc<dyn Enrolment>);
 
 /// The service, ready for [`lockkeeper_proto::transport::joining_server`]. Add it there and to no other server.

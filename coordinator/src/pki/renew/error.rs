@@ -6,33 +6,19 @@ use tonic::{Code, Status};
 
 use super::super::error::PkiError;
 
-/// Why a certificate was not renewed.
 #[derive(Debug, thiserror::Error)]
 pub enum RenewError {
     /// Removed, or enrolled anew under the same name.
     #[error("LK4351: the cluster does not know {member} with incarnation {incarnation}; it must join again")]
-    NotAdmitted {
-        /// Who asked.
-        member: MemberName,
-        /// With which identity.
-        incarnation: Incarnation,
-    },
-    /// This agent cannot issue now.
+    NotAdmitted { member: MemberName, incarnation: Incarnation },
     #[error("LK4352: this agent cannot renew a certificate now: {0}")]
     Unavailable(String),
-    /// The request is not in order.
     #[error("LK4353: the renewal request cannot be used: {0}")]
     BadRequest(String),
-    /// The answer is not in order.
     #[error("LK4354: the answer to the renewal cannot be used: {0}")]
     BadAnswer(String),
-    /// Nobody renewed it.
     #[error("LK4355: no agent renewed the certificate: {tried}")]
-    Nobody {
-        /// Each address with its reason.
-        tried: String,
-    },
-    /// Making the certificate or reading a key failed.
+    Nobody { tried: String },
     #[error("LK4356: the renewed certificate could not be made")]
     Pki(#[source] PkiError),
     /// A person's certificate is renewed only by an admin's permission.
@@ -45,7 +31,6 @@ impl RenewError {
     pub const CODES: [&'static str; 7] =
         ["LK4351", "LK4352", "LK4353", "LK4354", "LK4355", "LK4356", "LK4358"];
 
-    /// The stable code; the message begins with it.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::NotAdmitted { .. } => "LK4351",

@@ -27,9 +27,7 @@ use super::request::CertificateRequest;
 /// A node's request. Name and incarnation are those of the certificate it showed.
 #[derive(Debug, Clone)]
 pub struct RenewAsk {
-    /// Its name.
     pub member: MemberName,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
     /// The next key.
     pub request: CertificateRequest,
@@ -38,11 +36,9 @@ pub struct RenewAsk {
 /// A person's request, with what the certificate says that they showed.
 #[derive(Debug, Clone)]
 pub struct PersonAsk {
-    /// Who.
     pub name: ActorName,
     /// The role that it was issued with.
     pub role: Role,
-    /// Which certificate.
     pub serial: Serial,
     /// From when to when it counted.
     pub lifetime: Lifetime,
@@ -60,7 +56,7 @@ pub trait Renewal: Send + Sync + 'static {
     fn renew(&self, ask: &RenewAsk) -> Result<Vec<Vec<u8>>, RenewError>;
 }
 
-/// Judges `ask` by the group's `state` and issues with `keys` at `now`.
+/// Checks `ask` against the group's `state` and issues with `keys` at `now`.
 pub fn issue(state: &State, keys: &Keys, ask: &RenewAsk, now: LogTime) -> Result<Vec<Vec<u8>>, RenewError> {
     let admitted = state.nodes.get(&ask.member).map(|node| node.incarnation);
     let revoked = state.revoked.contains(&(ask.member.clone(), ask.incarnation));

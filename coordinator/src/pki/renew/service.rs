@@ -10,7 +10,6 @@ use tonic::{Request, Response, Status};
 use super::{PersonAsk, RenewAsk, RenewError, Renewal};
 use crate::pki::request::CertificateRequest;
 
-/// The service over a group.
 pub struct RenewService(Arc<dyn Renewal>);
 
 /// The service, ready for [`lockkeeper_proto::transport::renewing_server`]. Add it there and to no other server.

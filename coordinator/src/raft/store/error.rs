@@ -16,7 +16,6 @@ pub enum StoreError {
     /// Creation was interrupted before the store had an owner; it can be created again.
     #[error("the store was never finished: it has no owner")]
     Unfinished,
-    /// There is a store already.
     #[error("there is a store already, of node {} in cluster {}", found.node, found.cluster)]
     AlreadyThere {
         /// Whose.
@@ -24,19 +23,12 @@ pub enum StoreError {
     },
     /// Written by a newer build.
     #[error("the store has format {found}, this build reads up to {supported}")]
-    Newer {
-        /// The store's format.
-        found: u32,
-        /// The newest this build knows.
-        supported: u32,
-    },
+    Newer { found: u32, supported: u32 },
     /// Not the store that the identity file names.
     #[error("not this node's store")]
     Mismatch(#[source] MarkerMismatch),
-    /// Another process has it open.
     #[error("the store is open in another process")]
     InUse,
-    /// A record is damaged or impossible.
     #[error("the store is damaged: {what}")]
     Damaged {
         /// Which record.
@@ -45,21 +37,15 @@ pub enum StoreError {
         #[source]
         source: Option<RecordError>,
     },
-    /// The file could not be opened or created.
     #[error("cannot open {}", path.display())]
     File {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// The database engine failed.
     #[error("cannot {doing}")]
     Engine {
-        /// What was attempted.
         doing: &'static str,
-        /// Why it failed.
         #[source]
         source: Box<redb::Error>,
     },

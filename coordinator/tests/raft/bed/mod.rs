@@ -1,6 +1,6 @@
 //! Real nodes on loopback sockets, each on a runtime of its own, so that one can be killed like a process.
 //!
-//! Connections are plain TCP, and every node's way to every other has a valve that a test can shut.
+//! Connections are plain TCP, and the link from each node to each other has a valve that a test can close.
 #![allow(dead_code, unused_imports, reason = "every test binary uses another part")]
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
@@ -32,7 +32,6 @@ use tokio::task::JoinHandle;
 /// Longer than anything a test waits for; only a failure takes as long.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One running node.
 pub struct Node {
     pub id: NodeId,
     pub handle: RaftHandle,
@@ -51,7 +50,6 @@ impl Node {
     }
 }
 
-/// A group under test.
 pub struct Bed {
     directory: tempfile::TempDir,
     host: Ipv4Addr,

@@ -5,7 +5,6 @@ use lockkeeper_core::ids::LogIndex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What it remembers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Book {
     pub applied: LogIndex,

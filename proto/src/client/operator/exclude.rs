@@ -6,8 +6,8 @@ use super::{
 use tonic::Status;
 
 impl OperatorClient {
-    /// Goes on without a member, whose host is `powered_off` or may still run; or, with `address` alone, permits that a
-    /// stranger's database sessions are ended.
+    /// Goes on without a member, whose host is `powered_off` or may still run; or, with `address` alone, permits ending
+    /// an unknown client's database sessions.
     pub async fn exclude(
         &self,
         id: String,

@@ -5,7 +5,6 @@ use crate::pb::{OperatorSubmitRequest, OperatorViewRequest, OperatorWithdrawRequ
 use tonic::Status;
 
 impl OperatorClient {
-    /// Submits a plan file for approval.
     pub async fn submit(&self, request_id: String, plan: String) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorSubmitRequest { request_id, plan }, LOOK_DEADLINE);
         answer(&self.0.clone().submit(request).await?.into_inner())

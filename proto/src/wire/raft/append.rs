@@ -19,7 +19,6 @@ pub struct AppendRequest {
     pub committed: Option<LogId>,
 }
 
-/// Answer to one [`AppendRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppendResponse {
     /// The follower's disk has everything up to this entry.

@@ -9,7 +9,6 @@ use lockkeeper_core::ids::NodeId;
 /// A claim to lead. Committed once a majority granted it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Vote {
-    /// The term it is for.
     pub term: Term,
     /// Who wants to lead.
     pub node: NodeId,
@@ -28,12 +27,10 @@ pub struct VoteRequest {
     pub leadership_transfer: bool,
 }
 
-/// Answer to a [`VoteRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VoteResponse {
     /// The voter's vote after the request.
     pub vote: Vote,
-    /// Whether the request was granted.
     pub granted: bool,
     /// The voter's last entry.
     pub last_log: Option<LogId>,
@@ -50,7 +47,6 @@ pub struct TransferRequest {
     pub last_log: Option<LogId>,
 }
 
-/// Answer to a [`TransferRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransferResponse {
     /// It stands for election now.
@@ -84,7 +80,6 @@ impl From<pb::RaftVote> for Vote {
 }
 
 impl VoteRequest {
-    /// The message, with its header.
     pub fn to_wire(self, header: Header) -> pb::RaftVoteRequest {
         pb::RaftVoteRequest {
             header: Some(header.into()),
@@ -94,7 +89,6 @@ impl VoteRequest {
         }
     }
 
-    /// Header and content of a message.
     pub fn from_wire(request: pb::RaftVoteRequest) -> Result<(Header, Self), WireError> {
         let header = required(request.header, "RaftVoteRequest", "header")?.try_into()?;
         let content = Self {
@@ -128,7 +122,6 @@ impl TryFrom<pb::RaftVoteResponse> for VoteResponse {
 }
 
 impl TransferRequest {
-    /// The message, with its header.
     pub fn to_wire(self, header: Header) -> pb::RaftTransferRequest {
         pb::RaftTransferRequest {
             header: Some(header.into()),
@@ -138,7 +131,6 @@ impl TransferRequest {
         }
     }
 
-    /// Header and content of a message.
     pub fn from_wire(request: pb::RaftTransferRequest) -> Result<(Header, Self), WireError> {
         let header = required(request.header, "RaftTransferRequest", "header")?.try_into()?;
         let content = Self {

@@ -10,28 +10,17 @@ pub struct WireError {
     pub message: &'static str,
     /// Name of the field in the `.proto` file.
     pub field: &'static str,
-    /// What is wrong with it.
     pub problem: Problem,
 }
 
-/// What is wrong with one field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// Not there, or a case this build does not know.
     #[error("missing, or of a kind this build does not know")]
     Missing,
-    /// Not a name.
     #[error("not a name: {0}")]
     Name(NameError),
-    /// Has the wrong number of bytes.
     #[error("expected {expected} bytes, found {found}")]
-    Length {
-        /// Bytes it must have.
-        expected: usize,
-        /// Bytes it has.
-        found: usize,
-    },
-    /// The same node twice.
+    Length { expected: usize, found: usize },
     #[error("names node {0} twice")]
     Twice(u64),
 }

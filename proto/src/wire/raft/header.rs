@@ -18,7 +18,6 @@ pub struct Party {
 /// Sender, receiver and group of a call. The receiver refuses the call when one of them is not what it should be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
-    /// The group's cluster.
     pub cluster: ClusterId,
     /// Which life of the group: `recover` makes a new one, and the old one is refused.
     pub generation: Generation,

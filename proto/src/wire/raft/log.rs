@@ -34,16 +34,12 @@ impl fmt::Display for LogId {
     }
 }
 
-/// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WireEntry {
-    /// Its name.
     pub id: LogId,
-    /// Its content.
     pub payload: Payload,
 }
 
-/// The content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// Nothing; a new leader begins with one.

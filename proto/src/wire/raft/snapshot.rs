@@ -27,7 +27,6 @@ pub struct SnapshotMeta {
 pub struct SnapshotHead {
     /// The leader's vote.
     pub vote: Vote,
-    /// What is sent.
     pub meta: SnapshotMeta,
     /// Length of the state in bytes.
     pub size: u64,

@@ -8,7 +8,6 @@ use lockkeeper_core::view::StatusView;
 use lockkeeper_demo::say::Say;
 use std::sync::{Mutex, PoisonError};
 
-/// The teller.
 pub struct Teller {
     shown: Option<Mutex<Shown>>,
 }

@@ -17,7 +17,6 @@ pub struct Files {
     pub directory: PathBuf,
     /// The cluster file, if one is named.
     pub spec: Option<ClusterSpec>,
-    /// Its text.
     pub cluster_text: Option<String>,
     /// Has its profile.
     pub catalog: ProfileCatalog,

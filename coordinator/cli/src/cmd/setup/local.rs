@@ -19,9 +19,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// This machine's part.
 pub struct Local<'r> {
-    /// What shall be.
     pub wanted: Wanted,
     /// The text of a profile that is not built in.
     pub profile: Option<String>,

@@ -10,7 +10,6 @@ use lockkeeper_setup::{Deed, HostAction, SetupFacts, Wanted, notes, without_hash
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Tells as it goes, or all at the end.
 pub struct Told<'w> {
     as_json: bool,
     wanted: &'w Wanted,
@@ -125,7 +124,6 @@ impl<'w> Told<'w> {
         if blocked { Exit::Blocked } else { Exit::Done }
     }
 
-    /// The end.
     pub fn end(&self) -> Result<(), CliError> {
         if self.as_json {
             let text = serde_json::to_string_pretty(&self.all)

@@ -17,10 +17,8 @@ use lockkeeper_setup::{
 };
 use std::collections::BTreeMap;
 
-/// A look at everything.
 #[derive(Default)]
 pub struct RemovalSurvey {
-    /// For the decisions.
     pub site: RemovalSite,
     /// By host and upstream, the command of its nginx.
     pub nginx: BTreeMap<MemberName, BTreeMap<String, Vec<String>>>,
