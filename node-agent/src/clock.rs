@@ -5,7 +5,6 @@ use lockkeeper_core::time::{BootTime, Millis};
 use lockkeeper_platform::clock;
 pub use lockkeeper_proto::port::Clock;
 
-/// The machine's own clocks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 

@@ -6,13 +6,11 @@
 
 use crate::host::Failure;
 
-/// What the agent found wrong with an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum AgentCode {
     /// The effect may have happened before a crash, and it may not be repeated.
     EffectUnknown,
-    /// The hard deadline passed.
     DeadlinePassed,
     /// The unit could not be proven gone after the hard deadline.
     UnitNotGone,
@@ -24,7 +22,6 @@ pub enum AgentCode {
     Overtaken,
     /// A higher token was seen for the target, or this token was used.
     TokenRefused,
-    /// The agent's local policy does not allow the action.
     ActionNotAllowed,
     /// The captured value is longer than the replicated state takes.
     CapturedTooLong,
@@ -57,7 +54,6 @@ impl AgentCode {
         self.into()
     }
 
-    /// A failure with this code.
     pub fn failure(self, text: impl std::fmt::Display) -> Failure {
         Failure::new(self.as_str(), &format!("{}: {text}", self.word()))
     }

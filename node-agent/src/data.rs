@@ -35,12 +35,10 @@ impl DataDir {
         Ok(Self { path, _lock: lock })
     }
 
-    /// The directory itself.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The identity file.
     pub fn identity(&self) -> PathBuf {
         self.path.join("identity")
     }
@@ -55,7 +53,6 @@ impl DataDir {
         self.path.join("raft.redb")
     }
 
-    /// The journal of attempts.
     pub fn journal(&self) -> PathBuf {
         self.path.join("journal").join(journal::FILE)
     }
@@ -65,7 +62,6 @@ impl DataDir {
         self.path.join("evidence")
     }
 
-    /// Backup sets.
     pub fn backups(&self) -> PathBuf {
         self.path.join("backups")
     }

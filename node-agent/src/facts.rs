@@ -33,10 +33,8 @@ const SETTLE_EVERY: Millis = Millis(500);
 /// One look, whatever hangs: above what a host takes for itself, and below the 45 s the asking side waits.
 const LOOK_DEADLINE: Millis = Millis::from_secs(40);
 
-/// What was seen, and when.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimedObservation {
-    /// What was seen.
     pub facts: HostFacts,
     /// When, on this machine's boot clock; for ages.
     pub at: BootTime,
@@ -45,7 +43,6 @@ pub struct TimedObservation {
 }
 
 impl TimedObservation {
-    /// As JSON, which travels to the leader.
     pub fn json(&self) -> String {
         // Plain data with text keys always serialises; an empty text counts as "not looked yet".
         serde_json::to_string(&self.facts).unwrap_or_default()
@@ -76,9 +73,7 @@ pub async fn forward_sights(
 
 /// Looks at this host for whoever asks.
 pub struct HostObserver {
-    /// The outside.
     pub host: Arc<dyn Host>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
 }
 

@@ -1,6 +1,6 @@
 //! The remembered tokens: what was once done for a target under one token is never done under a lower one.
 //!
-//! Knows targets and tokens. Lives inside the journal's ledger, so it outlives restarts. Does not know what an effect
+//! Knows targets and tokens. Is rebuilt from the journal, so it outlives restarts. Does not know what an effect
 //! is, and guards this host only: shared targets have a fence of their own, or one executor.
 
 use crate::journal::record::AttemptKey;
@@ -19,22 +19,12 @@ pub struct Fence {
 /// An attempt whose right has passed to another.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Stale {
-    /// The target has seen a higher token.
     #[error("token {found} for {target} is below {highest}, which was seen before")]
-    Lower {
-        /// On what.
-        target: Target,
-        /// The token that came.
-        found: Token,
-        /// The highest seen.
-        highest: Token,
-    },
+    Lower { target: Target, found: Token, highest: Token },
     /// The step was started under this token before; trying it again needs a new one.
     #[error("token {token} for {target} was used for attempt {used} at step {step}, not for attempt {found}")]
     Reused {
-        /// On what.
         target: Target,
-        /// The token.
         token: Token,
         /// The step.
         step: StepId,
@@ -46,12 +36,10 @@ pub enum Stale {
 }
 
 impl Fence {
-    /// The highest token seen for `target`.
     pub fn highest(&self, target: &Target) -> Option<Token> {
         self.highest.get(target).copied()
     }
 
-    /// All targets with their highest tokens.
     pub fn tokens(&self) -> impl Iterator<Item = (&Target, Token)> {
         self.highest.iter().map(|(target, token)| (target, *token))
     }

@@ -27,19 +27,14 @@ pub const BUSY: &str = "LK5011";
 /// One attempt at one step, with all a host needs to do it.
 #[derive(Debug, Clone)]
 pub struct Work {
-    /// The group.
     pub cluster: ClusterId,
     /// The agent's own member name.
     pub me: MemberName,
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Which step.
     pub step: StepId,
-    /// Which try.
     pub attempt: Attempt,
     /// Fencing token of this attempt; steps of a grant carry the grant's.
     pub token: Token,
-    /// What to do.
     pub action: Action,
     /// Connections the action refers to by name.
     pub targets: Arc<Targets>,
@@ -48,9 +43,9 @@ pub struct Work {
     pub inputs: BTreeMap<String, String>,
     /// For a step that gives something back: the value captured before it was changed.
     pub captured: Option<String>,
-    /// Databases whose grant is open, with the holder; doors of all others are closed or not yet shut.
+    /// Databases with an open migration attempt, and its migrating node. No other database admits a migration.
     pub grants: BTreeMap<DatabaseName, (MemberName, Token)>,
-    /// What is owed for this step's target, if this step changes something.
+    /// The temporary change that this step makes to its target, if any.
     pub makes_change: Option<ChangeKey>,
     /// Addresses whose database sessions a person gave up: they are ended where nobody may write.
     pub permitted: BTreeSet<ClientAddress>,
@@ -59,11 +54,10 @@ pub struct Work {
     pub held: Vec<Setting>,
     /// For the health check after a start: what should be running.
     pub expected: Option<lockkeeper_core::observe::ExpectedService>,
-    /// What may stand in the ledgers as this group's last effect.
+    /// What the fencing tables may show as this group's last effect.
     pub marks: Arc<Marks>,
 }
 
-/// What a look before the effect tells.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Precheck {
     /// The wished state is there already, with the proof.
@@ -72,19 +66,14 @@ pub enum Precheck {
     Running(Unit),
     /// It can start. `captured` is the present value of what will be changed, at most 4 KiB, never a secret.
     Ready {
-        /// Text that the giving-back step reads; empty when nothing is owed.
+        /// The previous value, for the step that reverts the change; empty if there is nothing to revert.
         captured: String,
     },
     /// The world is not as the plan says.
-    Mismatch {
-        /// What the plan says.
-        expected: String,
-        /// What was seen.
-        found: String,
-    },
+    Mismatch { expected: String, found: String },
     /// It cannot be told; the attempt fails and a person decides.
     Unknown(String),
-    /// Somebody else must act first, such as a stranger that holds a session; looked at again until the deadline.
+    /// Somebody else must act first, such as an unknown client with a session; checked again until the deadline.
     Blocked(Blocked),
     /// It may not be done, with the code of the refusal.
     Refused(Failure),
@@ -110,7 +99,6 @@ pub struct Blocked {
     pub code: String,
     /// A sentence for the operator.
     pub text: String,
-    /// What to do about it.
     pub remedy: String,
 }
 
@@ -127,7 +115,6 @@ pub struct Done {
     pub action_ms: Option<(u64, u64)>,
 }
 
-/// What a look after the effect tells.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Postcheck {
     /// Positively proven.
@@ -141,7 +128,6 @@ pub enum Postcheck {
 /// Stands in what is told of a first start that was seen to reach its end, also where its step failed for another reason.
 pub const REACHED_END: &str = "was ready and was stopped";
 
-/// An attempt that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{code}: {}", self.message())]
 pub struct Failure {
@@ -188,7 +174,7 @@ pub trait Host: Send + Sync + 'static {
     /// Acts. Called only after [`Precheck::Ready`], and for a step of a rollout only after its start was journalled and the
     /// assignment was confirmed as current. The late stop of an excluded member is no step, and does no harm twice.
     /// Long-running work is started as a [`Unit`], told through `started`, and waited for. Dropping the future (the
-    /// agent ends or the deadline passed) must neither double nor half-undo the effect. A ledger that shows a mark which
+    /// agent ends or the deadline passed) must neither double nor half-undo the effect. A fencing table with a mark that
     /// [`Work::marks`] lacks is a failure with the code [`TWIN_GROUP`](lockkeeper_core::rollout::marks::TWIN_GROUP), and then
     /// nothing was done: the work may have been behind, so it is called once more with what the group says afterwards.
     /// After [`BUSY`], also from [`Host::adopt`], the host is asked again from [`Host::precheck`] on.

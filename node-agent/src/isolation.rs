@@ -33,7 +33,6 @@ pub enum Allowed {
     Port(SocketAddr),
 }
 
-/// A text that is neither `IP` nor `IP:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is neither an address nor an address with a port")]
 pub struct AllowedError(pub String);
@@ -69,7 +68,6 @@ pub struct Rules {
 /// The note that this host is isolated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsolationNote {
-    /// Version of this form.
     pub version: u32,
     /// Since when, unix milliseconds.
     pub since_ms: u64,
@@ -112,13 +110,11 @@ impl IsolationNote {
         self.is_proven(clock) && self.proven_ms.is_some_and(fresh)
     }
 
-    /// Writes it.
     pub fn save(&self, path: &Path) -> io::Result<()> {
         let note = Self { why: self.why.chars().take(REASON_MAX).collect(), ..*self };
         FsDisk::new(path)?.replace(&serde_json::to_vec(&note).map_err(io::Error::other)?)
     }
 
-    /// Takes it away.
     pub fn remove(path: &Path) -> io::Result<()> {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

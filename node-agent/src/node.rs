@@ -20,7 +20,6 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 
-/// What an agent is made of.
 pub struct AgentParts {
     /// Its name in the cluster file.
     pub me: MemberName,
@@ -28,13 +27,9 @@ pub struct AgentParts {
     pub agent_version: String,
     /// Actions the local policy allows.
     pub allowed: BTreeSet<ActionKind>,
-    /// The group.
     pub group: Arc<dyn Group>,
-    /// The outside.
     pub host: Arc<dyn Host>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// The open journal.
     pub journal: Journal,
     /// Tells how a person last opened this host's boot guard.
     pub guard_opening: GuardOpening,
@@ -53,7 +48,6 @@ impl JournalTurn {
     }
 }
 
-/// A running agent.
 pub struct RunningAgent {
     context: Arc<Context>,
     executor: JoinHandle<Result<(), TaskError>>,

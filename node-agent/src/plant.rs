@@ -1,6 +1,5 @@
 //! Planted bugs, to see that the tests would notice. Only with the feature `plant`, which no release has.
 
-/// A bug that can be planted in the agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Plant {
     /// The start of an effect is not journalled.

@@ -33,13 +33,11 @@ const VALUE_MAX: u64 = 4096;
 /// A kind of fact that tells one machine from another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MachineFact {
-    /// The virtual machine's generation id.
     VmGeneration,
     /// The board's or virtual machine's UUID.
     Smbios,
     /// The installation's id.
     MachineId,
-    /// Addresses of network cards.
     Macs,
     /// The cloud's name for the instance.
     Cloud,
@@ -81,22 +79,11 @@ impl MachineFact {
 /// Why a machine does not show a fact.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unsupported {
-    /// This system has no such thing.
     #[error("LK6213: this system does not show {}: there is no {}", source_kind.as_str(), path.display())]
-    NotThere {
-        /// Which fact.
-        source_kind: MachineFact,
-        /// Where it would be.
-        path: PathBuf,
-    },
+    NotThere { source_kind: MachineFact, path: PathBuf },
     /// It is there, but this process may not read it or it is a placeholder.
     #[error("LK6214: {} cannot be read from {}, or is a placeholder", source_kind.as_str(), path.display())]
-    Unreadable {
-        /// Which fact.
-        source_kind: MachineFact,
-        /// Where it is.
-        path: PathBuf,
-    },
+    Unreadable { source_kind: MachineFact, path: PathBuf },
 }
 
 impl Unsupported {

@@ -6,7 +6,6 @@
 
 use lockkeeper_agent::host::Failure;
 
-/// What went wrong on this host.
 #[derive(
     Debug,
     Clone,
@@ -20,22 +19,17 @@ use lockkeeper_agent::host::Failure;
     strum::VariantArray,
 )]
 pub enum HostCode {
-    /// A unit ended without leaving a result.
     #[strum(serialize = "LK5001")]
     UnitDied,
-    /// A unit's command ended with another status than the plan allows.
     #[strum(serialize = "LK5002")]
     CommandFailed,
-    /// A command was ended because it took longer than its limit.
     #[strum(serialize = "LK5003")]
     CommandTimedOut,
-    /// A command could not be started at all.
     #[strum(serialize = "LK5004")]
     CommandNotStarted,
     /// A unit was ended because its agent was lost.
     #[strum(serialize = "LK5005")]
     AgentLost,
-    /// A unit was ended on request.
     #[strum(serialize = "LK5006")]
     UnitKilled,
     /// A process or group is still there after SIGKILL.
@@ -47,7 +41,6 @@ pub enum HostCode {
     /// A trial would take more room than there is.
     #[strum(serialize = "LK5013")]
     TrialRoom,
-    /// The spool directory could not be read or written.
     #[strum(serialize = "LK5008")]
     Spool,
     /// A stored file of this host does not read back.
@@ -71,16 +64,12 @@ pub enum HostCode {
     /// The installation media do not give the build that a server had.
     #[strum(serialize = "LK5106")]
     InstalledBuild,
-    /// The balancer did not answer, or not in time.
     #[strum(serialize = "LK5501")]
     BalancerUnreachable,
-    /// The balancer refused a command.
     #[strum(serialize = "LK5502")]
     BalancerRefused,
-    /// The balancer's answer could not be read.
     #[strum(serialize = "LK5503")]
     BalancerAnswer,
-    /// The backend has no such server.
     #[strum(serialize = "LK5504")]
     BalancerNoServer,
     /// What was set at the balancer did not read back.
@@ -89,10 +78,8 @@ pub enum HostCode {
     /// An upstream of nginx is not set up for Lockkeeper.
     #[strum(serialize = "LK5510")]
     NginxSetup,
-    /// nginx rejects its configuration.
     #[strum(serialize = "LK5511")]
     NginxTest,
-    /// A reload of nginx had no effect.
     #[strum(serialize = "LK5512")]
     NginxReload,
     /// A member's health URL does not answer.
@@ -110,13 +97,10 @@ pub enum HostCode {
     /// A captured value is not one this host writes.
     #[strum(serialize = "LK5507")]
     CapturedValue,
-    /// A file or directory could not be read or written.
     #[strum(serialize = "LK5301")]
     Files,
-    /// The release directory already holds something else.
     #[strum(serialize = "LK5302")]
     ReleaseOccupied,
-    /// The release differs from what was expected.
     #[strum(serialize = "LK5303")]
     ReleaseDiffers,
     /// A copy that is made while users work would fill their disk.
@@ -146,10 +130,8 @@ pub enum HostCode {
     /// A schema that is relied on does not read what the new version brings.
     #[strum(serialize = "LK5353")]
     SchemaNotFinished,
-    /// A probe answered something else than expected.
     #[strum(serialize = "LK5351")]
     ProbeFailed,
-    /// A probe is written so that it can never be tried.
     #[strum(serialize = "LK5352")]
     ProbeInvalid,
     /// A log says what it must not say.
@@ -170,7 +152,6 @@ pub enum HostCode {
     /// Something else is being installed, so an installer did nothing.
     #[strum(serialize = "LK5011")]
     Busy,
-    /// A secret's reference could not be resolved.
     #[strum(serialize = "LK5401")]
     SecretUnresolved,
     /// A secret's file may be read by others.
@@ -182,7 +163,6 @@ pub enum HostCode {
     /// A secret would have ended up in an argument list.
     #[strum(serialize = "LK5404")]
     PlaceholderExposed,
-    /// The plan names a target the work does not carry.
     #[strum(serialize = "LK5405")]
     TargetMissing,
     /// `nft` or `ss` refused what isolation needs.
@@ -205,7 +185,6 @@ impl HostCode {
         self.into()
     }
 
-    /// A failure with this code.
     pub fn failure(self, text: impl Into<String>) -> Failure {
         Failure::new(self.as_str(), &text.into())
     }

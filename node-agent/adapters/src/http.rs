@@ -8,14 +8,10 @@ use reqwest::{Client, ClientBuilder, Method, Proxy, StatusCode, Url, header, red
 /// The most of an answer's body that is read, in bytes; a status page is smaller.
 const BODY_MAX: usize = 1024 * 1024;
 
-/// An answer, read whole.
 #[derive(Debug)]
 pub struct HttpResponse {
-    /// Status.
     pub status: StatusCode,
-    /// Headers.
     pub headers: header::HeaderMap,
-    /// Body.
     pub body: Vec<u8>,
 }
 
@@ -28,7 +24,6 @@ pub fn parse(url: &str) -> Option<Url> {
     Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"))
 }
 
-/// What is asked of a server.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct HttpRequest<'a> {
     /// What is handed over; none asks for a page.

@@ -1,30 +1,22 @@
 //! Whether an application runs, whoever manages it.
 
-/// What a look at an application found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServiceState {
-    /// It runs.
     Running {
         /// The version it was started as, if that is known.
         version: Option<String>,
-        /// What was seen.
         evidence: String,
     },
     /// It is proven not to run.
     Stopped {
-        /// What was seen.
         evidence: String,
     },
     /// Some of what it consists of runs and some does not, or is on its way.
     Partly {
-        /// What was seen.
         evidence: String,
     },
-    /// It cannot be told.
     Unknown {
-        /// A code with a page.
         code: crate::HostCode,
-        /// Why not.
         why: String,
     },
 }

@@ -10,7 +10,6 @@ use lockkeeper_core::plan::action::CommandSpec;
 use secrecy::{ExposeSecret, SecretString};
 use std::collections::BTreeMap;
 
-/// What placeholders stand for.
 #[derive(Debug, Clone, Default)]
 pub struct Values {
     plain: BTreeMap<String, String>,
@@ -32,7 +31,6 @@ enum Place {
 const LOGIN: &str = "credential.";
 
 impl Values {
-    /// Adds a value that anybody may see.
     pub fn plain(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.plain.insert(name.into(), value.into());
     }

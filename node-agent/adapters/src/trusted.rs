@@ -197,7 +197,6 @@ impl Pinned {
     }
 }
 
-/// Opens a directory.
 pub(crate) fn directory(path: &Path) -> io::Result<Handle> {
     Handle::directory(&target(path)?)
 }

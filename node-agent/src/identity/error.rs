@@ -8,30 +8,16 @@ use std::{io, path::PathBuf};
 /// A named refusal to start. None of these touches the application: a healthy one goes on.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// The file system answered with an error.
     #[error("LK6201: the identity file could not be read or written")]
     File(#[source] io::Error),
-    /// Not a whole identity file.
     #[error("LK6202: the identity file is damaged: {0}")]
     Damaged(&'static str),
-    /// Written by a newer build.
     #[error("LK6203: the identity file has format {found}; this build reads format {known}")]
-    Newer {
-        /// Its format.
-        found: u8,
-        /// The newest known.
-        known: u8,
-    },
-    /// This node was never enrolled.
+    Newer { found: u8, known: u8 },
     #[error("LK6204: this node has no identity yet; run `lockkeeper init` or `lockkeeper join`")]
     Missing,
-    /// Enrolled already.
     #[error("LK6205: this node is {name} already; a second identity would make a second node of it")]
-    Exists {
-        /// As whom.
-        name: MemberName,
-    },
-    /// `agent.toml` names another node.
+    Exists { name: MemberName },
     #[error("LK6206: agent.toml says this is {configured}, the identity file says {sealed}")]
     Name {
         /// By the settings.
@@ -39,12 +25,9 @@ pub enum IdentityError {
         /// By the identity.
         sealed: MemberName,
     },
-    /// The machine is not the one that was enrolled.
     #[error("LK6207: this is not the machine that was enrolled as {name}{}: {changes}", if *reverted { ", or it was reverted to a snapshot" } else { "" })]
     Machine {
-        /// Whose identity it is.
         name: MemberName,
-        /// What changed.
         changes: Changes,
         /// Whether nothing but the VM generation id changed.
         reverted: bool,
@@ -53,29 +36,14 @@ pub enum IdentityError {
     #[error(
         "LK6212: this may not be the machine that was enrolled as {name}, and nothing outside its disk can tell: {changes}"
     )]
-    Weak {
-        /// Whose identity it is.
-        name: MemberName,
-        /// What changed.
-        changes: Changes,
-    },
+    Weak { name: MemberName, changes: Changes },
     /// A source that `agent.toml` names cannot be read, so nothing can be sealed.
     #[error(transparent)]
     Source(#[from] Unsupported),
-    /// Another agent uses the directory.
     #[error("LK6208: {} is in use by another agent", path.display())]
-    InUse {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// The data directory cannot be used.
+    InUse { path: PathBuf },
     #[error("LK6209: the data directory {} cannot be used", path.display())]
-    Directory {
-        /// The directory.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
+    Directory { path: PathBuf, source: io::Error },
 }
 
 impl IdentityError {

@@ -18,7 +18,6 @@ pub struct Fingerprint {
     placeholders: BTreeSet<Signal>,
 }
 
-/// A kind of signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Signal {
     /// The installation's id.
@@ -100,7 +99,6 @@ pub enum Strength {
 /// What people are told of a weak identity; begins with its code.
 pub const WEAK: &str = "LK6216: this machine has no identifier outside its disk, so a clone may go undetected; its identity is weak";
 
-/// What changed since the sealing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changes {
     /// Signals that read differently.
@@ -184,14 +182,12 @@ impl Fingerprint {
         Changes { differ, gone, macs_gone, macs_new }
     }
 
-    /// The digest of one signal.
     pub(super) fn read(&self, signal: Signal) -> Option<&Digest> {
         self.signals.iter().find(|(kind, _)| *kind == signal).map(|(_, digest)| digest)
     }
 }
 
 impl Changes {
-    /// Nothing at all.
     pub fn is_none(&self) -> bool {
         self.differ.is_empty() && self.gone.is_empty() && self.macs_gone == 0 && self.macs_new == 0
     }

@@ -20,10 +20,8 @@ use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, MemberName, NodeI
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// Who this node is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The group it belongs to.
     pub cluster: ClusterId,
     /// Its name in the cluster file.
     pub name: MemberName,
@@ -42,7 +40,6 @@ pub struct Identity {
 /// An identity that was compared with this machine and these settings: what opening the store asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckedIdentity {
-    /// The identity.
     pub identity: Identity,
     /// How much the comparison proves.
     pub strength: Strength,

@@ -40,7 +40,6 @@ enum SignalV1 {
     VmGeneration,
 }
 
-/// The file's bytes.
 pub fn to_bytes(identity: &Identity) -> Result<Vec<u8>, IdentityError> {
     let stored = IdentityV1 {
         cluster: identity.cluster.0.clone(),
@@ -78,7 +77,6 @@ pub fn to_bytes(identity: &Identity) -> Result<Vec<u8>, IdentityError> {
     Ok(bytes)
 }
 
-/// Reads the file's bytes.
 pub fn from_bytes(bytes: &[u8]) -> Result<Identity, IdentityError> {
     let damaged = IdentityError::Damaged;
     let (header, payload) = bytes.split_first_chunk::<HEADER>().ok_or(damaged("it is too short"))?;

@@ -6,7 +6,6 @@ use super::fingerprint::{Changes, Fingerprint, Signal, Strength};
 use crate::platform::MachineFact;
 use std::collections::BTreeSet;
 
-/// What a comparison says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IdentityVerdict {
     /// Nothing differs; how much that proves.
@@ -16,7 +15,6 @@ pub enum IdentityVerdict {
     Tolerated(Changes),
     /// Another machine, or this one taken back to a snapshot: the two look alike where only the generation differs.
     Changed {
-        /// What differs.
         changes: Changes,
         /// Whether nothing but the generation id differs.
         reverted: bool,

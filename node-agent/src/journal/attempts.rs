@@ -15,7 +15,6 @@ use lockkeeper_core::{
 };
 use std::collections::BTreeMap;
 
-/// Everything the journal remembers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Attempts {
     attempts: BTreeMap<AttemptKey, AttemptEntry>,
@@ -26,11 +25,8 @@ pub struct Attempts {
 /// One attempt as far as it got.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttemptEntry {
-    /// On what.
     pub target: Target,
-    /// What kind of action.
     pub kind: ActionKind,
-    /// Digest of the action.
     pub action: Digest,
     /// The value before the first change, once it was captured.
     pub captured: Option<String>,
@@ -38,7 +34,6 @@ pub struct AttemptEntry {
     pub started: bool,
     /// The unit the effect runs in, if it was started in one.
     pub unit: Option<Unit>,
-    /// How it ended.
     pub ending: Option<Ending>,
     /// Whether the group has answered the report.
     pub reported: bool,
@@ -47,16 +42,12 @@ pub struct AttemptEntry {
 /// A record that contradicts the ones before it: a bug, or a file put together by hand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Disorder {
-    /// The attempt was never begun.
     #[error("{0} was never begun")]
     NotBegun(AttemptKey),
-    /// Begun twice for different things.
     #[error("{0} was begun before, for something else")]
     BegunDifferently(AttemptKey),
-    /// Something after the end.
     #[error("{0} ended before")]
     Ended(AttemptKey),
-    /// A report of an attempt that goes on.
     #[error("{0} has not ended")]
     NotEnded(AttemptKey),
     /// A drop after the effect may have begun.
@@ -71,7 +62,6 @@ pub enum Disorder {
 }
 
 impl Attempts {
-    /// One attempt.
     pub fn entry(&self, key: &AttemptKey) -> Option<&AttemptEntry> {
         self.attempts.get(key)
     }
@@ -86,7 +76,6 @@ impl Attempts {
         self.attempts.iter().filter(|(_, entry)| !entry.reported)
     }
 
-    /// The remembered tokens.
     pub const fn fence(&self) -> &Fence {
         &self.fence
     }
@@ -155,8 +144,8 @@ impl Attempts {
 
     /// Whether `key` may do something of this `kind` to `target`, by the tokens remembered so far.
     fn admits(&self, kind: ActionKind, target: &Target, key: &AttemptKey) -> Result<(), Stale> {
-        // Closing a grant only ever shuts out the holder of that very grant. So it may be started again under the grant's own token,
-        // also after the door was shut again under a higher one: otherwise a close that failed could never be made good.
+        // Closing a migration attempt only locks out that attempt's node. So it may be started again under the attempt's own token, even
+        // after a later lockout under a higher one: otherwise a close that failed could never be retried.
         if kind == ActionKind::CloseGrant || plant::is(Plant::SkipFence) {
             return Ok(());
         }
@@ -194,7 +183,7 @@ impl Attempts {
     }
 
     fn change(&mut self, key: &AttemptKey, how: impl FnOnce(&mut AttemptEntry)) {
-        // `check_order` has found it; a missing one would leave the ledger as it is.
+        // `check_order` has found it; a missing one would change nothing.
         if let Some(entry) = self.attempts.get_mut(key) {
             how(entry);
         }

@@ -18,18 +18,10 @@ use lockkeeper_core::{
 /// Why a payload is no record, although its checksum is right.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// Not the shape of any record of this format.
     #[error("not a record of this format")]
     Shape,
-    /// A name inside is not a name.
     #[error("a {what} is not a name")]
-    Name {
-        /// Which name.
-        what: &'static str,
-        /// Why not.
-        source: NameError,
-    },
-    /// An action that this build does not know.
+    Name { what: &'static str, source: NameError },
     #[error("unknown action {0:?}")]
     Action(String),
 }
@@ -38,18 +30,15 @@ pub enum Unreadable {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a record of {found} bytes; allowed: {PAYLOAD_MAX}")]
 pub struct TooLong {
-    /// Its length.
     pub found: usize,
 }
 
-/// The payload of `record`.
 pub fn to_bytes(record: &Record) -> Result<Vec<u8>, TooLong> {
     // Plain data with known lengths: postcard can only fail for lack of room, and a vector has none to lack.
     let bytes = postcard::to_vec(&RecordV1::from(record)).map_err(|_| TooLong { found: usize::MAX })?;
     if bytes.len() > PAYLOAD_MAX { Err(TooLong { found: bytes.len() }) } else { Ok(bytes) }
 }
 
-/// The record in `payload`.
 pub fn from_bytes(payload: &[u8]) -> Result<Record, Unreadable> {
     let (record, rest) = postcard::take_from_bytes::<RecordV1>(payload).map_err(|_| Unreadable::Shape)?;
     if rest.is_empty() { Record::try_from(record) } else { Err(Unreadable::Shape) }

@@ -24,16 +24,13 @@ pub const PAYLOAD_MAX: usize = 64 * 1024;
 /// one that was written whole and damaged later.
 const END: u8 = 0xA5;
 
-/// One whole frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// Its number.
     pub sequence: u64,
     /// The record.
     pub payload: &'a [u8],
 }
 
-/// What a file holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileContents<'a> {
     /// Whole frames in order.
@@ -42,7 +39,6 @@ pub struct FileContents<'a> {
     pub whole: usize,
 }
 
-/// Why a file cannot be trusted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     /// A frame's bytes differ from what was written.
@@ -50,7 +46,6 @@ pub enum Damage {
     Bytes {
         /// Where the frame begins.
         at: usize,
-        /// What is wrong with it.
         what: &'static str,
     },
     /// A frame is missing or there twice.
@@ -58,17 +53,13 @@ pub enum Damage {
     Sequence {
         /// Where the frame begins.
         at: usize,
-        /// The number it should have.
         expected: u64,
-        /// The number it has.
         found: u64,
     },
-    /// The frame was written by a newer build.
     #[error("at byte {at}: format {found}; this build reads format {VERSION}")]
     Version {
         /// Where the frame begins.
         at: usize,
-        /// Its format.
         found: u8,
     },
 }

@@ -97,7 +97,6 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Everything remembered.
     pub const fn attempts(&self) -> &Attempts {
         &self.attempts
     }

@@ -18,11 +18,8 @@ pub const TEXT_MAX: usize = lockkeeper_core::rollout::limits::TEXT_MAX;
 pub struct AttemptKey {
     /// Fencing token. First, so that attempts sort in the order in which their rights were given.
     pub token: Token,
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Which step.
     pub step: StepId,
-    /// Which try.
     pub attempt: Attempt,
 }
 
@@ -61,56 +58,41 @@ pub enum Record {
     },
     /// An attempt was taken up; nothing was done yet.
     Begin {
-        /// Which.
         key: AttemptKey,
         /// On what; the token is remembered for it.
         target: Target,
-        /// What kind of action.
         kind: ActionKind,
-        /// Digest of the action.
         action: Digest,
     },
     /// The value that will be changed, as it was before the first change.
     Captured {
-        /// Which attempt.
         key: AttemptKey,
-        /// The value.
         text: String,
     },
     /// The effect may begin from here on.
     Start {
-        /// Which attempt.
         key: AttemptKey,
     },
     /// The effect runs in a unit of its own.
     UnitStarted {
-        /// Which attempt.
         key: AttemptKey,
-        /// The unit.
         unit: Unit,
     },
     /// The effect did nothing, because others were at work: the attempt goes on and counts as not started.
     InVain {
-        /// Which attempt.
         key: AttemptKey,
     },
-    /// The attempt is over.
     End {
-        /// Which attempt.
         key: AttemptKey,
-        /// How it ended.
         ending: Ending,
     },
     /// The group has answered the report of the end.
     Reported {
-        /// Which attempt.
         key: AttemptKey,
     },
     /// A token remembered from attempts whose records were dropped.
     HighestToken {
-        /// For what.
         target: Target,
-        /// The highest seen.
         token: Token,
     },
     /// On opening, the file ended in the middle of a record; that record was never promised and was cut off.
@@ -120,16 +102,14 @@ pub enum Record {
     },
 }
 
-/// How an attempt ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ending {
     /// Positively proven.
     Done(Done),
-    /// Failed.
     Failed {
         /// What, expected, found.
         failure: Failure,
-        /// For a database upgrade: what the database was judged to be.
+        /// For a database upgrade: the state in which the database was found.
         verdict: Option<Verdict>,
     },
     /// Not started, because the rollout stopped wanting it.

@@ -173,7 +173,7 @@ fn a_grant_may_be_closed_again_under_its_token() {
     journal.append(&done(key(12, 5, 1))).unwrap();
     journal.append(&close(2)).expect("it only shuts further");
     journal.append(&Record::Start { key: key(12, 5, 2) }).expect("and may start");
-    // After a recovery the door is shut again, by a later right than the grant's.
+    // After a recovery the lockout is applied again, with a later token than the migration attempt's.
     let lockout = |index, step| Record::Begin {
         key: key(index, step, 1),
         target: target("main"),

@@ -7,7 +7,6 @@ use lockkeeper_core::{
 };
 use std::path::PathBuf;
 
-/// How browsers reach the console.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Console {
     /// The address in links, with a final slash; none: the agent's own.

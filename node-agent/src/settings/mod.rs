@@ -31,11 +31,8 @@ pub struct Settings {
     pub database_programs: PathBuf,
     /// The operators' socket on this host.
     pub socket: Socket,
-    /// Where metrics are served.
     pub metrics: Metrics,
-    /// Where traces go.
     pub traces: Traces,
-    /// What is logged.
     pub log: Log,
     /// Actions the local policy allows. The group is told, and nothing else is ever carried out.
     pub allowed: BTreeSet<ActionKind>,
@@ -64,10 +61,8 @@ impl Default for Machine {
     }
 }
 
-/// The operators' socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Socket {
-    /// Its path.
     pub path: PathBuf,
     /// The group whose members are operators.
     pub group: SocketGroup,
@@ -78,43 +73,34 @@ pub struct Socket {
 /// Who beside root may use the socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SocketGroup {
-    /// Nobody.
     RootOnly,
     /// The members of this group, as operators. It need not exist: then it is nobody.
     Named(String),
 }
 
-/// Where metrics are served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Metrics {
-    /// Nowhere.
     Off,
     /// On this loopback address.
     On(SocketAddr),
 }
 
-/// Where traces go.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Traces {
-    /// Nowhere.
     Off,
     /// To this OTLP endpoint (gRPC).
     Otlp(String),
 }
 
-/// What is logged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log {
     /// A filter such as `info` or `lockkeeper_agent=debug,info`.
     pub filter: String,
-    /// How it is written.
     pub format: LogFormat,
 }
 
-/// How the log is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
     Text,
     /// One JSON object a line.
     Json,

@@ -44,7 +44,6 @@ pub enum TaskError {
     Panicked(#[source] tokio::task::JoinError),
 }
 
-/// One attempt being carried out.
 pub struct RunningAttempt {
     context: Arc<Context>,
     key: AttemptKey,
@@ -99,7 +98,6 @@ impl RunningAttempt {
         }
     }
 
-    /// Runs to the end.
     pub async fn run(&self) -> Result<(), TaskError> {
         let mut stage = machine::first(self.context.entry(&self.key).as_ref());
         while stage != AttemptStage::Over {

@@ -21,13 +21,9 @@ use std::{
 
 /// Shared by all attempts.
 pub struct Context {
-    /// This agent.
     pub me: MemberName,
-    /// The group.
     pub group: Arc<dyn Group>,
-    /// The outside.
     pub host: Arc<dyn Host>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// Actions the local policy allows.
     pub allowed: BTreeSet<ActionKind>,
@@ -36,7 +32,6 @@ pub struct Context {
 }
 
 impl Context {
-    /// Puts the parts together.
     pub fn new(
         me: MemberName,
         group: Arc<dyn Group>,

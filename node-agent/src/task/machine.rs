@@ -1,6 +1,6 @@
 //! One attempt as a pure machine: what is being done, what came of it, what is done next.
 //!
-//! Knows the order of design section 3, rule 4: journal, look, capture, owe, confirm, journal the start, act, prove,
+//! Knows the order: journal, pre-check, capture, record the temporary change, confirm, journal the start, act, verify,
 //! journal the end, report. Does not know how any of it is carried out, and reads no clock. After a crash the same
 //! machine starts from what the journal holds; there is no other path.
 
@@ -52,7 +52,7 @@ pub enum AttemptStage {
     Rest,
     /// Journal the value before the change.
     Capture(String),
-    /// Commit that this value will be owed.
+    /// Commit the temporary change, with this value to revert to.
     RecordChange(String),
     /// Ask the group, linearizably, whether the attempt is still wanted.
     Confirm,
@@ -125,9 +125,7 @@ pub enum AttemptEvent {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{event} cannot happen while the attempt is at {stage}")]
 pub struct Impossible {
-    /// The stage.
     pub stage: &'static str,
-    /// The event.
     pub event: &'static str,
 }
 

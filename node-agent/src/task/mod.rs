@@ -56,7 +56,6 @@ enum Due {
     Orphan,
 }
 
-/// The attempts being carried out.
 struct Executor {
     context: Arc<Context>,
     running: JoinSet<(AttemptKey, Lane, Result<(), TaskError>)>,

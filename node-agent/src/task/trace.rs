@@ -11,7 +11,6 @@ use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, Tra
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// A new span for an attempt.
 pub fn attempt(me: &MemberName, assignment: &Assignment) -> Span {
     let (key, step) = (AttemptKey::from(&assignment.attempt), &assignment.step);
     let span = tracing::info_span!(

@@ -3,7 +3,6 @@
 use anyhow::Result;
 use std::{fs, io::Write as _, os::unix::fs::OpenOptionsExt as _, path::PathBuf};
 
-/// A file on a member's host.
 #[derive(Debug)]
 pub struct HostFile {
     /// Its path for the test.
@@ -24,13 +23,11 @@ impl HostFile {
 
 /// Hosts whose agents have their settings. The first founds the cluster.
 pub trait Members {
-    /// The member's name.
     fn name(&self, at: usize) -> String;
     /// A file in the directory of its `agent.toml`.
     fn file(&self, at: usize, name: &str) -> HostFile;
     /// Runs `lockkeeper` there, and returns what it printed. It must succeed.
     fn lockkeeper(&self, at: usize, words: &[&str]) -> Result<String>;
-    /// Starts its agent.
     fn start(&mut self, at: usize) -> Result<()>;
 }
 

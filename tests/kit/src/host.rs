@@ -107,7 +107,6 @@ impl Host {
         Ok(host)
     }
 
-    /// Its name, also its host name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -191,7 +190,6 @@ impl Daemon {
         self.pid
     }
 
-    /// Whether it still runs.
     pub fn alive(&mut self) -> Result<bool> {
         Ok(self.child.try_wait()?.is_none())
     }

@@ -19,16 +19,12 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// Whose documents a model follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Service {
-    /// Amazon RDS.
     Rds,
-    /// Amazon Aurora.
     Aurora,
     /// Google Cloud SQL, with an authority for each instance.
     CloudSql,
-    /// Azure Database, flexible server.
     Azure,
 }
 
@@ -62,7 +58,6 @@ impl TlsFiles {
         self.0.path().join("server.pem")
     }
 
-    /// Its key.
     pub fn key(&self) -> PathBuf {
         self.0.path().join("server.key")
     }

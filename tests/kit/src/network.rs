@@ -133,12 +133,9 @@ impl Switch {
     }
 }
 
-/// Whether a host's cable is plugged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cable {
-    /// Plugged.
     In,
-    /// Pulled.
     Out,
 }
 

@@ -46,7 +46,6 @@ pub fn block() -> u16 {
     block.start
 }
 
-/// A free port on loopback.
 pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free()).into()
 }

@@ -37,7 +37,6 @@ fn version() -> String {
     String::from_utf8(said).unwrap().split_whitespace().nth(2).unwrap().to_owned()
 }
 
-/// The server's major version.
 pub fn major() -> u32 {
     version().split('.').next().unwrap().parse().unwrap()
 }

@@ -14,9 +14,7 @@ use std::{
 pub struct Ran {
     /// Exit status; 124 when the deadline ended it.
     pub code: i32,
-    /// Its standard output.
     pub stdout: String,
-    /// Its standard error.
     pub stderr: String,
 }
 

@@ -68,7 +68,6 @@ const TRIAL_SERVER: (&str, Ipv4Addr) = ("db-test", Ipv4Addr::new(10, 77, 0, 29))
 /// One that replays production's.
 const STANDBY: (&str, Ipv4Addr) = ("db2", Ipv4Addr::new(10, 77, 0, 28));
 
-/// What a test may choose about its bed.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
     /// Requests per second of the client, open loop. Each costs 15 ms of a processor, mostly Kinto's: who counts lost requests takes more.

@@ -20,12 +20,9 @@ pub mod usage;
 
 use std::{fmt, time::Duration};
 
-/// One measured figure.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Figure {
-    /// What was measured.
     pub name: String,
-    /// Its value.
     pub value: f64,
     /// Of value and budget.
     pub unit: &'static str,
@@ -36,24 +33,20 @@ pub struct Figure {
 }
 
 impl Figure {
-    /// A figure without a budget.
     pub fn of(name: impl Into<String>, value: f64, unit: &'static str) -> Self {
         Self { name: name.into(), value, unit, budget: None, note: String::new() }
     }
 
-    /// In milliseconds.
     pub fn ms(name: impl Into<String>, value: Duration) -> Self {
         Self::of(name, value.as_secs_f64() * 1000.0, "ms")
     }
 
-    /// With a budget.
     #[must_use]
     pub fn within(mut self, budget: f64) -> Self {
         self.budget = Some(budget);
         self
     }
 
-    /// With a remark.
     #[must_use]
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.note = note.into();
@@ -83,7 +76,6 @@ impl fmt::Display for Figure {
     }
 }
 
-/// The table's head.
 pub fn head() -> String {
     format!("{:<52} {:>12} {:>12} {:>6}", "figure", "measured", "budget", "ratio")
 }
@@ -102,17 +94,14 @@ fn digits(value: f64) -> String {
 pub struct Samples(Vec<Duration>);
 
 impl Samples {
-    /// One more.
     pub fn push(&mut self, sample: Duration) {
         self.0.push(sample);
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -131,12 +120,10 @@ impl Samples {
         sorted.get(at).copied().unwrap_or_default()
     }
 
-    /// Half do not exceed it.
     pub fn median(&self) -> Duration {
         self.quantile(0.5)
     }
 
-    /// None exceeds it.
     pub fn worst(&self) -> Duration {
         self.quantile(1.0)
     }

@@ -249,7 +249,6 @@ impl CloneBed {
         arrivals::arrived(self.host(name))
     }
 
-    /// A host.
     pub fn host(&self, name: &str) -> &Host {
         &self.hosts[name]
     }
@@ -259,7 +258,6 @@ impl CloneBed {
         self.host(name).directory().join("lib/lockkeeper")
     }
 
-    /// Boots an agent.
     pub fn start_agent(&mut self, name: &str) -> Result<()> {
         let argv = [self.binary.as_str(), "agent", "run", "--config", "/etc/lockkeeper/agent.toml"];
         let daemon = self.host(name).daemon("agent", &argv)?;

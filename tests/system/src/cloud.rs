@@ -37,7 +37,6 @@ const PRYSM: Product = Product {
 };
 const INSTALL_WITHIN: Duration = Duration::from_secs(120);
 
-/// The running bed.
 #[derive(Debug)]
 pub struct Cloud {
     /// Its servers, balancer and database.
@@ -139,7 +138,7 @@ impl Cloud {
         Ok(())
     }
 
-    /// Judges the servers' own events since `since`, the records that are served now, and what the hosts say.
+    /// Checks the servers' own events since `since`, the records that are served now, and what the hosts say.
     pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
         self.nodes.verify(since, (version, upgrades), |evidence| {
             let records = evidence.join("records");

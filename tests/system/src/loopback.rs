@@ -20,13 +20,10 @@ use tempfile::TempDir;
 const COMMAND_WITHIN: Duration = Duration::from_secs(120);
 /// From a start to a first answer; a debug build on a busy machine needs seconds.
 const START_WITHIN: Duration = Duration::from_secs(120);
-/// The cluster's name.
 pub const CLUSTER: &str = "loopback";
 
-/// One agent.
 #[derive(Debug)]
 pub struct Agent {
-    /// Its name in the group.
     pub name: String,
     /// `127.0.0.1:PORT`, behind TLS.
     pub address: String,
@@ -55,17 +52,14 @@ pub fn binary() -> Result<PathBuf> {
 }
 
 impl Agent {
-    /// Everything it keeps.
     pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
 
-    /// The operators' socket.
     pub fn socket(&self) -> PathBuf {
         self.directory.join("agent.sock")
     }
 
-    /// Its settings.
     pub fn config(&self) -> PathBuf {
         self.directory.join("agent.toml")
     }
@@ -200,7 +194,6 @@ impl Loopback {
         Ok(())
     }
 
-    /// Where everything lies.
     pub fn path(&self) -> &Path {
         self.directory.path()
     }

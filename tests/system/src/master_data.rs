@@ -43,7 +43,6 @@ const PROFISEE: Product = Product {
     parameters: PARAMETERS,
 };
 
-/// The running bed.
 #[derive(Debug)]
 pub struct MasterData {
     /// Its nodes, balancer and database. `n1` is the primary.
@@ -182,7 +181,7 @@ impl MasterData {
         Ok(())
     }
 
-    /// Judges the nodes' own events since `since` and the records that are served now.
+    /// Checks the nodes' own events since `since` and the records that are served now.
     pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
         self.nodes.verify(since, (version, upgrades), |evidence| {
             let records = evidence.join("records");

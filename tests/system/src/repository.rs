@@ -50,7 +50,6 @@ const STARTING: &str = "starting";
 /// The database as somebody saved it by hand.
 const SAVED: &str = "saved";
 
-/// The running bed.
 #[derive(Debug)]
 pub struct Repository {
     /// Its nodes, balancer and database.
@@ -121,7 +120,7 @@ impl Repository {
         self.nodes.members[0].run(COPY_WITHIN, &["touch", tools::path(&signature)?])?.ok().map(drop)
     }
 
-    /// What was signed on another night counts no more.
+    /// Removes the signature of an earlier rollout.
     pub fn unsign(&self) -> Result<()> {
         let signature = self.signature();
         if signature.exists() {
@@ -273,13 +272,12 @@ impl Repository {
         self.nodes.members.iter().try_for_each(|host| ALFRESCO.control(host, &["stop"]))
     }
 
-    /// Copies a release's repository.
     fn copy(&self, from: &str, to: &str) -> Result<()> {
         let (from, to) = (self.nodes.store().join(from), self.nodes.store().join(to));
         copied(&from, &to)
     }
 
-    /// Judges the nodes' own events since `since`, the rows and the content that serve now. `kept`: releases whose documents
+    /// Checks the nodes' own events since `since`, the rows and the content that serve now. `kept`: releases whose documents
     /// must be there, empty for all.
     pub fn verify(&self, since: f64, version: &str, upgrades: u32, kept: &[&str]) -> Result<Ran> {
         self.nodes.verify(since, (version, upgrades), |evidence| {

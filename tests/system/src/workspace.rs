@@ -40,7 +40,6 @@ const UWM: Product = Product {
 };
 const WITHIN: Duration = Duration::from_secs(120);
 
-/// The running bed.
 #[derive(Debug)]
 pub struct Workspace {
     /// Its servers, balancer and databases.
@@ -161,7 +160,7 @@ impl Workspace {
         UWM.control(host, &["replication", "personalization", "on"])
     }
 
-    /// Judges the servers' own events since `since`, the records that are served now, and what hosts and databases say.
+    /// Checks the servers' own events since `since`, the records that are served now, and what hosts and databases say.
     pub fn verify(&self, since: f64, version: &str, upgrades: u32) -> Result<Ran> {
         self.nodes.verify(since, (version, upgrades), |evidence| {
             let ask = |database: &str, sql: &str| self.nodes.postgres.ask(database, sql);

@@ -296,7 +296,7 @@ fn generated_types_stop_at_the_wire() {
 fn products_are_data() {
     let products = ["alfresco", "profisee", "prysm", "synthesis", "appsense", "ivanti", "uwm"];
     // Alfresco's marker table is a lock of a migration like Flyway's and Liquibase's. All of them are looked for in every
-    // database, whatever the cluster's profile: who migrates there may be a stranger.
+    // database, whatever the cluster's profile: an unknown client may be migrating there.
     let excepted = [
         "coordinator/core/src/observe/foreign.rs",
         "node-agent/database/src/shared/foreign/alfresco.rs",

@@ -1,4 +1,4 @@
-//! Everything that earlier releases stored opens, and everything that they offered is there. The judge is a program that links
+//! Everything that earlier releases stored opens, and everything that they offered is there. The checker is a program that links
 //! nothing of Lockkeeper: `tests/compat/check.py`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]

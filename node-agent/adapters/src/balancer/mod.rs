@@ -50,7 +50,6 @@ pub fn open(kind: &BalancerKind) -> Result<Box<dyn Balancer>, Failure> {
     })
 }
 
-/// Entries of `[balancers]` by name.
 pub type Entries = BTreeMap<BalancerName, BalancerSpec>;
 
 /// One backend, upstream or pool. The methods without a default are all that a simple kind needs.

@@ -19,7 +19,6 @@ use std::time::Duration;
 /// stay below the pause after which nothing more is done.
 const ANSWER_LIMIT: Millis = Millis::from_secs(7);
 
-/// A balancer behind a program.
 #[derive(Debug, Clone)]
 pub struct Program {
     command: Vec<String>,

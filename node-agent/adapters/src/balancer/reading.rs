@@ -3,7 +3,8 @@
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 
-/// What an operator or a coordinator wants of a server, as three stable words. They are what is captured and owed.
+/// What an operator or a coordinator wants of a server, as three stable words. They are captured before a temporary
+/// change, to revert it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admin {
     /// Takes traffic if its checks pass.
@@ -97,7 +98,6 @@ impl std::fmt::Display for Away {
 /// Where a server's checks stand: from 0, up from `rise` on, full at `rise + fall - 1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CheckCounter {
-    /// Points now.
     pub points: u32,
     /// Passed checks in a row that make a server up.
     pub rise: u32,

@@ -35,8 +35,8 @@ pub fn stop_unit(rollout: RolloutId, step: StepId) -> Vec<String> {
     ]
 }
 
-/// The lines that do `action` by hand. `captured` is the value to give back when the action settles something that is
-/// owed; without it the action is done as the plan has it.
+/// The lines that do `action` by hand. `captured` is the value to restore when the action reverts a temporary change;
+/// without it the action is done as the plan has it.
 pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> {
     match action {
         Action::StageRelease(stage) => release::stage(stage),

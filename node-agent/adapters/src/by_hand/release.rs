@@ -27,7 +27,7 @@ pub fn stage(stage: &StageRelease) -> Vec<String> {
     )]
 }
 
-/// The original stays, so nothing has to be copied on a way back.
+/// The original stays, so a rollback has nothing to copy.
 pub fn copy(copy: &CopyFiles) -> Vec<String> {
     if copy.ahead {
         return vec!["# nothing to do: a later step copies all of it".to_owned()];

@@ -19,7 +19,6 @@ pub(crate) struct Config {
     pub volumes: BTreeMap<String, Value>,
 }
 
-/// See [`Config::services`].
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Service {

@@ -24,7 +24,6 @@ pub(crate) fn tool(argv: impl IntoIterator<Item = impl Into<String>>) -> Tool {
     environment().into_iter().fold(Tool::new(argv), |tool, (name, value)| tool.env(&name, value))
 }
 
-/// `docker` with these arguments.
 pub(crate) fn docker<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Tool {
     tool(["docker"].into_iter().chain(arguments))
 }

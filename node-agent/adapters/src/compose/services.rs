@@ -15,7 +15,6 @@ use std::{collections::BTreeSet, fs, io, path::Path};
 /// What a look at the services is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// All of them.
     All,
     /// Only the one that serves users. The others may wait for its health check.
     Main,

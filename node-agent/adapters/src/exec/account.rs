@@ -38,7 +38,6 @@ static REMEMBERED: Mutex<Option<(String, Instant, Option<Identity>)>> = Mutex::n
 /// Who runs a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunAs {
-    /// The agent's account.
     #[default]
     Agent,
     /// The same, for a part of Lockkeeper that starts the site's commands in turn.

@@ -20,7 +20,6 @@ use std::collections::BTreeMap;
 pub struct Job {
     /// [`FORM`].
     pub form: u32,
-    /// Program and arguments.
     pub argv: Vec<String>,
     /// The environment beside the search path and the mark.
     pub env: BTreeMap<String, String>,
@@ -34,7 +33,6 @@ pub struct Job {
     pub success: Vec<i32>,
     /// What becomes of it when the agent is gone.
     pub on_agent_loss: OnAgentLoss,
-    /// Where its output goes.
     pub output: Output,
     /// Texts that are blacked out of the kept output.
     pub secrets: Vec<String>,
@@ -53,7 +51,6 @@ pub struct Job {
     pub needs_home: bool,
 }
 
-/// Where a command's output goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Output {
@@ -126,7 +123,6 @@ impl Job {
         }
     }
 
-    /// The same, ended once it has done its work unless it stays.
     pub fn until(self, until: Option<Until>) -> Self {
         let job = Self { until, ..self };
         if job.stays() { job.spooling() } else { job }

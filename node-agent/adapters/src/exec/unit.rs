@@ -27,7 +27,6 @@ use std::{
 };
 use tokio::{io::AsyncWriteExt, process::ChildStdin, time::Instant};
 
-/// What is known of a unit by its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UnitFacts {
     /// Nothing of it ever ran.

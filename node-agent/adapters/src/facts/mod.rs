@@ -365,8 +365,8 @@ async fn look_at_database(
     Some(())
 }
 
-/// Gets in as an upgrade would. Where no new login is tried, the administrator's must get in at least, by which an upgrader judges
-/// the schema; of a host that has `looked` at the database that is told already.
+/// Logs in as a migration would. Where no temporary login is tried, at least the administrator's login must work, because the
+/// migrating node checks the schema with it. If `looked`, this host has already reported that.
 async fn enter(
     opened: Result<Arc<dyn DatabaseAdapter>, Failure>,
     looked: bool,

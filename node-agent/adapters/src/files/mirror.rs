@@ -50,7 +50,6 @@ pub(super) enum Original {
     AtRest,
 }
 
-/// What a pass did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     /// Files that it copied.
@@ -81,7 +80,6 @@ pub(super) struct Pass {
     pub(super) path: PathBuf,
 }
 
-/// See the module.
 pub(super) struct Mirror<'a> {
     from: &'a Path,
     home: PathBuf,

@@ -38,7 +38,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Runs blocking work on files.
 pub(crate) async fn on_files<T: Send + 'static>(
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Failure> {

@@ -25,7 +25,6 @@ use std::{
 /// clock is coarse or not this host's.
 const SETTLED: i64 = 60;
 
-/// What a seal is about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Seal {
     /// The backup set that was taken in the same pause.
@@ -54,7 +53,6 @@ struct Entry {
     hash: String,
 }
 
-/// What a line says.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Line {

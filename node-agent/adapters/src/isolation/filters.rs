@@ -19,7 +19,6 @@ pub enum Direction {
 /// What a filter does. One that lets through comes before the one that blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// Lets this machine talk to itself.
     Loopback,
     /// Lets it talk to an address, or to one of its TCP ports.
     Permit(IpAddr, Option<u16>),
@@ -32,18 +31,14 @@ pub enum Rule {
     },
     /// Lets one ICMPv6 type through, without which no IPv6 address is reachable.
     NeighbourDiscovery(u8),
-    /// Blocks everything.
     Block,
 }
 
-/// One filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Filter {
-    /// For which connections.
     pub direction: Direction,
     /// For IPv6, else for IPv4.
     pub v6: bool,
-    /// What it does.
     pub rule: Rule,
 }
 
@@ -73,7 +68,6 @@ fn addressing(direction: Direction, v6: bool) -> Vec<Rule> {
     kinds.into_iter().map(Rule::NeighbourDiscovery).chain([Rule::Dhcp { client: 546, server: 547 }]).collect()
 }
 
-/// All filters of an isolation.
 pub fn of(isolation: &Isolation) -> Vec<Filter> {
     let mut filters = Vec::new();
     for direction in [Direction::In, Direction::Out] {

@@ -18,16 +18,13 @@ const NONE_FORBIDDEN: &str = "\
 no forbidden target is known, so none was tried: name what this machine must not reach, as IP:PORT, in \
 `forbidden` of [isolation] in agent.toml, and restart its agent if one runs";
 
-/// One attempt and what became of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionAttempt {
-    /// Where to.
     pub target: SocketAddr,
     /// What happened, for people.
     pub saw: String,
 }
 
-/// What was proven.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsolationCheck {
     /// Forbidden, tried, and without an answer.

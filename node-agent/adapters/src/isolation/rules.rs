@@ -14,7 +14,7 @@ use std::{
 /// The table that is ours; nothing else is touched.
 pub const TABLE: &str = "lockkeeper_isolation";
 
-/// Before every ordinary table: a packet dropped here is dropped for good, one let through here is still judged there.
+/// Before every ordinary table: a packet dropped here is dropped for good, one accepted here is still filtered there.
 const PRIORITY: i64 = -300;
 
 /// Default-deny, both ways, but for loopback and these.

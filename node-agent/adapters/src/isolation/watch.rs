@@ -29,7 +29,6 @@ const NETWORK: [&str; 4] =
 /// What is kept in force and proven.
 #[derive(Debug, Clone)]
 pub struct Guarded {
-    /// The rules.
     pub isolation: Isolation,
     /// Must give no answer.
     pub forbidden: Vec<SocketAddr>,

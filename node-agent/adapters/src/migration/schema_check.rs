@@ -1,4 +1,4 @@
-//! Judging a schema as a step: a look and nothing else.
+//! The step that checks a schema. It changes nothing.
 //!
 //! A schema that somebody upgraded by hand is relied on only while it reads what the new version brings.
 

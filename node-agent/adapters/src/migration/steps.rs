@@ -1,7 +1,7 @@
-//! UpgradeDatabase as a step: the one run of the vendor's tool that a grant allows, judged by the schema it leaves.
+//! UpgradeDatabase as a step: one run of the vendor's tool per migration attempt, verified by the schema it leaves.
 //!
-//! The tool runs in a unit; the login minted for it reaches it through its environment or a 0600 file that is removed as
-//! soon as the tool has ended. It has succeeded only if it says so, the schema agrees, and it left no mark of a failure.
+//! The tool runs in a unit; its temporary login reaches it through its environment or a 0600 file that is removed as soon as
+//! the tool has ended. It has succeeded only if it says so, the schema agrees, and it left no mark of a failure.
 
 use super::{fingerprint::at_backup, login_file, together, watch};
 use crate::{
@@ -125,7 +125,8 @@ impl Steps {
         attempt.noting(self.watched(work, step, self.units.run(&attempt.name, job, started))).await
     }
 
-    /// Waits for the tool with an eye on the door, and judges both. Who broke in is told before what the tool did.
+    /// Waits for the tool while monitoring the lockout, and checks both. A breach is reported before the tool's
+    /// result.
     pub(crate) async fn watched(
         &self,
         work: &Work,
@@ -208,7 +209,7 @@ impl Steps {
                     _ => told,
                 });
             }
-            // The schema is judged before it is started again.
+            // The schema is checked before the tool is started again.
             Err(failure) if failure.code == BUSY => return Err(failure),
             Err(failure) => failure,
         };
@@ -298,7 +299,7 @@ impl Steps {
     }
 }
 
-/// What a failed attempt left, as far as the schema's version tells. The rest is judged once nobody can write any more.
+/// What a failed attempt left, as far as the schema's version tells. The rest is determined once nobody can write any more.
 fn left(schema_state: SchemaState, value: &str) -> String {
     match schema_state {
         SchemaState::AsBefore => format!("the schema version is still {value}"),

@@ -1,7 +1,7 @@
-//! An eye on the door for as long as the holder works behind it.
+//! Monitors the database lockout for as long as the migration runs.
 //!
-//! That it was shut when the holder came in says little about a migration of an hour. The holder's own agent looks: it
-//! runs as long as the tool does, and a holder that stands still is shut out by others.
+//! That the lockout held at the start says little about a migration of an hour. The migrating node's own agent checks it:
+//! that agent runs as long as the tool does, and if the node hangs, other agents lock it out.
 
 use lockkeeper_database::{Answer, Refusal};
 use std::time::Duration;

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 /// What the answer must be.
 #[derive(Debug, Clone, Copy)]
 pub struct Wanted<'a> {
-    /// Status.
     pub status: u16,
     /// Text in the body; empty: any.
     pub contains: &'a str,
@@ -25,7 +24,6 @@ pub struct Wanted<'a> {
     pub https: &'a Https,
 }
 
-/// Asks once and judges.
 pub async fn look(url: &str, wanted: &Wanted<'_>) -> ProbeResult {
     let Some(uri) = parse(url) else {
         let text = format!("{url:?} cannot be asked; allowed: http://HOST[:PORT]/PATH, or https://");

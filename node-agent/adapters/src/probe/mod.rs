@@ -42,7 +42,6 @@ pub struct Surroundings<'a> {
     pub marks: &'a BTreeMap<String, log::Mark>,
 }
 
-/// Looks once.
 pub async fn look(probe: &Probe, around: &Surroundings<'_>) -> ProbeResult {
     match sight(probe, around).await {
         Ok(sight) => sight,

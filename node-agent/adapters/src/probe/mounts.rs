@@ -15,7 +15,6 @@ struct Mount {
     device: String,
     /// Which directory of it is mounted.
     root: PathBuf,
-    /// Where.
     point: PathBuf,
 }
 

@@ -8,7 +8,6 @@ use crate::{
 use lockkeeper_core::decode;
 use std::{collections::BTreeMap, io::Read as _, path::Path};
 
-/// Looks once.
 pub(super) fn look(file: &str, wanted: &BTreeMap<String, String>) -> ProbeResult {
     let mut bytes = Vec::new();
     let path = Path::new(file);

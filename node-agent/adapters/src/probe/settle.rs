@@ -49,7 +49,6 @@ pub struct SettleProgress {
     breaks: u64,
 }
 
-/// What a call found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
     /// Held for the whole time; what the last round saw, one line a probe.
@@ -141,7 +140,6 @@ async fn round_of(probes: &[Probe], around: &Surroundings<'_>) -> Result<String,
 }
 
 impl SettleProgress {
-    /// How long it has been looked at.
     pub fn age(&self) -> Millis {
         self.begun.map_or(Millis(0), |begun| clock::boot().since(begun))
     }

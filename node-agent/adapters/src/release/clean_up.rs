@@ -19,7 +19,6 @@ use std::{fs, io, path::Path};
 /// What is at the place of a leftover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FoundLeftover {
-    /// Nothing.
     Gone,
     /// What the rollout made.
     Whole,
@@ -87,7 +86,6 @@ fn link_to(directory: &Path) -> Result<Option<String>, Failure> {
     Ok(None)
 }
 
-/// Removes it. Blocking; may be repeated.
 pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
     let directory = Path::new(&step.directory);
     let (parent, going) = (directory.parent().unwrap_or(Path::new("/")), mark::hidden(directory, GOING));

@@ -64,7 +64,6 @@ pub(crate) struct Doubtful {
     pub kept: PathBuf,
 }
 
-/// One kind of release.
 trait Kind {
     /// The installed version; an error unless it is installed completely.
     fn installed(&self) -> io::Result<String>;
@@ -114,7 +113,6 @@ fn kind(release: &Release) -> Box<dyn Kind + '_> {
     }
 }
 
-/// The installed version.
 pub fn installed(release: &Release) -> Result<String, Failure> {
     kind(&Held::open(release)).installed().map_err(|error| HostCode::NotInstalled.failure(error.to_string()))
 }
@@ -283,7 +281,6 @@ fn about(path: &str) -> impl Fn(io::Error) -> io::Error {
     }
 }
 
-/// A command with further arguments.
 fn with<'a>(command: &[&'a str], more: &'a [String]) -> Vec<&'a str> {
     command.iter().copied().chain(more.iter().map(String::as_str)).collect()
 }

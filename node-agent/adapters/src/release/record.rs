@@ -43,7 +43,6 @@ pub(crate) fn write(file: &Path, record: &impl Serialize) -> io::Result<()> {
     rename(&partial, file)
 }
 
-/// Renames durably.
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     trusted::rename(from, to)?;
     [to, from].iter().filter_map(|path| path.parent()).try_for_each(platform::sync_directory)

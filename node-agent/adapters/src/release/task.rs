@@ -33,7 +33,6 @@ const LIMIT: Millis = Millis::from_secs(24 * 3600);
 pub enum Task {
     /// Stage a release, unless it is staged with this digest.
     Stage(Box<Release>, String),
-    /// Switch to a release.
     Switch(Box<Release>),
     /// Make the installation whole if a switch to this release was interrupted. Begins no switch.
     Recover(Box<Release>),
@@ -47,7 +46,6 @@ pub enum Task {
     RoundTrip(Box<RoundTrip>),
 }
 
-/// See [`Task::Migrate`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Migration {
     /// Switched to first.
@@ -55,18 +53,14 @@ pub struct Migration {
     /// Saved next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saves: Option<Saves>,
-    /// The command.
     pub argv: Vec<String>,
-    /// Its working directory.
     pub dir: String,
 }
 
-/// See [`Task::RoundTrip`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RoundTrip {
     /// The agent's data directory, as the sandbox shows it.
     pub data_dir: PathBuf,
-    /// This member.
     pub member: MemberName,
     /// The version in use.
     pub from: Version,

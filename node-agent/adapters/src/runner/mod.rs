@@ -55,7 +55,6 @@ const PIPE_LINGER: Duration = Duration::from_secs(2);
 /// How often a command's own files are read for its transcript.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
-/// What the arguments ask for.
 enum Mode {
     Spool(PathBuf),
     Apart(PathBuf),

@@ -29,7 +29,6 @@ const CUT_ROUNDS: (u32, Duration) = (5, Duration::from_millis(400));
 /// A round that takes longer is waiting for the database.
 const ROUND_WITHIN: Duration = Duration::from_secs(5);
 
-/// What to find out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Examination {
     /// With the statuses of the running release.
@@ -41,7 +40,6 @@ pub struct Examination {
     pub smoke_user: String,
 }
 
-/// What was found.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Examined {
     /// The health check passed before anything was started.
@@ -52,7 +50,6 @@ pub struct Examined {
     pub took: Option<Millis>,
     /// With the statuses of both releases.
     pub pages: Vec<PageStatus>,
-    /// How the smoke command ended.
     pub smoke: Option<Result<(), Failure>>,
     /// What it printed.
     pub smoke_output: String,

@@ -48,7 +48,6 @@ const SPECIAL: [char; 4] = [',', ':', '\\', '"'];
 /// Where memory runs out, this goes before anything else.
 const FIRST_TO_GO: &str = "1000";
 
-/// A mounted file system.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Mount {
     at: PathBuf,

@@ -26,7 +26,6 @@ use std::{
 };
 use tokio::{io::AsyncWriteExt as _, process::Command};
 
-/// What the place is like.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Apart {
     /// Where the database's server listens, as `host` and `port`. Whatever asks there comes to [`Apart::socket`].

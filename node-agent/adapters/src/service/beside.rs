@@ -31,7 +31,6 @@ const TICKS: u64 = 100;
 /// The application of one host, and how it is worked.
 #[derive(Debug, Clone)]
 pub struct Beside {
-    /// This host.
     pub settings: HostSettings,
     /// How it is worked.
     pub action: ServiceAction,
@@ -40,7 +39,6 @@ pub struct Beside {
 }
 
 impl Beside {
-    /// Looks.
     pub async fn state(&self) -> ServiceState {
         match &self.action.service {
             ServiceSpec::Process { command, .. } => self.process().state(self.filled(command).ok().as_ref()),
@@ -111,7 +109,6 @@ pub(super) mod tests {
     use lockkeeper_core::{ids::MemberName, plan::action::OnAgentLoss, time::Millis, version::Version};
     use std::path::Path;
 
-    /// A line for the shell.
     pub fn command(text: &str) -> CommandSpec {
         CommandSpec {
             argv: vec![text.to_owned()],

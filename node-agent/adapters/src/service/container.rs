@@ -8,7 +8,6 @@ use crate::{
 use lockkeeper_core::{compose, container::ContainerRun};
 use std::path::{Path, PathBuf};
 
-/// See the module.
 #[derive(Clone)]
 pub(crate) struct Container {
     pub run: ContainerRun,

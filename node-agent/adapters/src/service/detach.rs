@@ -21,7 +21,6 @@ pub const SERVICE_MARK: &str = "LOCKKEEPER_SERVICE";
 /// What is started. Not `Debug`: its environment may hold a secret.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct DetachedApplication {
-    /// Program and arguments, filled.
     pub argv: Vec<String>,
     /// Run `argv[0]` by `sh -c`.
     pub shell: bool,
@@ -31,13 +30,11 @@ pub struct DetachedApplication {
     pub dir: String,
     /// Where its output is appended; empty: nowhere.
     pub log: String,
-    /// Where the record is kept.
     pub record: PathBuf,
     /// What the record shall say beside the process.
     pub about: About,
 }
 
-/// What the starter says of an application.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
     /// The version it was started as.
@@ -63,8 +60,6 @@ pub struct StartRecord {
     pub mark: String,
     /// When, by the wall clock, unix milliseconds.
     pub started_ms: u64,
-    /// Where its output goes.
     pub log: String,
-    /// What the starter said.
     pub about: About,
 }

@@ -34,7 +34,6 @@ pub struct ProcessService {
     record: PathBuf,
 }
 
-/// What a start needs beside the service itself.
 #[derive(Debug, Clone, Copy)]
 pub struct Start<'a> {
     /// The command with its placeholders filled.

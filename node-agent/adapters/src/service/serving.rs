@@ -43,7 +43,7 @@ impl Steps {
         match beside.state().await {
             state @ ServiceState::Stopped { .. } if is_asked(&application.ready) => {
                 match answer(&application.ready, &beside).await {
-                    // Nobody would stop it at night.
+                    // The upgrade would not stop it.
                     Ok(seen) => proof(
                         Err(format!(
                             "{state}, but it answers ({seen}): the service status and the health check \

@@ -52,7 +52,6 @@ pub(crate) enum FirstStart {
 const PROOF_WAIT: Millis = Millis::from_secs(120);
 
 impl FirstStart {
-    /// Whether it has a process.
     pub(crate) const fn runs(self) -> bool {
         matches!(self, Self::Serving | Self::GivenUp)
     }

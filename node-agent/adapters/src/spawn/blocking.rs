@@ -64,7 +64,6 @@ pub(crate) fn status_within(command: &mut Command, limit: Duration) -> io::Resul
     child.wait()
 }
 
-/// [`run`] with a time limit.
 pub(crate) fn run_within(argv: &[&str], limit: Duration) -> io::Result<()> {
     succeeded(argv, clean(argv).and_then(|mut command| status_within(&mut command, limit)))
 }

@@ -4,7 +4,6 @@ use super::proc;
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{fs, io, path::PathBuf};
 
-/// One process.
 pub(crate) struct Running {
     pub pid: u32,
     /// Its real user.

@@ -20,24 +20,20 @@ impl Signal {
     const KILL: Self = Self;
 }
 
-/// How a family ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
     /// Nothing was there.
     WasGone,
     /// It went after SIGTERM.
     Terminated,
-    /// It had to be killed.
     Killed,
 }
 
-/// Why a family could not be ended.
 #[derive(Debug, thiserror::Error)]
 pub enum EndError {
     /// The system tells of no processes.
     #[error("reading /proc")]
     Proc(#[source] std::io::Error),
-    /// Still there.
     #[error("processes {0:?} are still running {limit} s after SIGKILL", limit = GONE_LIMIT.as_secs())]
     NotGone(Vec<u32>),
 }
@@ -61,8 +57,8 @@ fn send(seen: &Process, _signal: Signal) {
 #[cfg(unix)]
 pub(crate) fn send(seen: &Process, signal: Signal) {
     let Some(pid) = i32::try_from(seen.pid).ok().and_then(Pid::from_raw) else { return };
-    // The handle pins the process; the second look makes sure that it is the one that was meant, not a
-    // stranger that got its id. It may have gone meanwhile: the caller reads back whether it did.
+    // The handle pins the process; the second check makes sure that it is the one that was meant, not another that
+    // reused its id. It may have gone meanwhile: the caller reads back whether it did.
     let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return };
     if proc::process(seen.pid).is_some_and(|now| now.started == seen.started) {
         let _gone_meanwhile = pidfd_send_signal(&handle, signal);
@@ -81,7 +77,6 @@ pub async fn end_one(process: &ProcessIdentity, grace: Duration) {
 }
 
 impl Family {
-    /// Who is there now.
     pub fn living(&self) -> Result<Vec<Process>, EndError> {
         self.living_with(&[])
     }
@@ -91,7 +86,6 @@ impl Family {
         Ok(family.into_iter().filter(|p| Some(p.pid) != self.spare).collect())
     }
 
-    /// Whether nobody is there.
     pub fn is_gone(&self) -> Result<bool, EndError> {
         self.refresh(&mut Vec::new())
     }

@@ -25,7 +25,6 @@ pub use windows::{all, argv, directory, kill, process};
 /// Which process was meant, for good: a reused pid has another start time, another boot another boot id.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ProcessIdentity {
-    /// Process id.
     pub pid: u32,
     /// As [`Process::started`].
     pub started: u64,
@@ -40,7 +39,6 @@ impl From<&Unit> for ProcessIdentity {
 }
 
 #[cfg(unix)]
-/// Every living process of the host.
 pub fn all() -> io::Result<Vec<Process>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
@@ -52,7 +50,6 @@ pub fn all() -> io::Result<Vec<Process>> {
     Ok(found)
 }
 
-/// The identity of a process that is there now.
 pub fn identity(pid: u32) -> io::Result<ProcessIdentity> {
     #[cfg(unix)]
     let process = parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat"))?);

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 /// Version of the job's and the result's form. A runner of another version is refused.
 pub const FORM: u32 = 1;
 
-/// How a command ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum End {
@@ -38,7 +37,6 @@ pub enum End {
 pub struct RunResult {
     /// [`FORM`].
     pub form: u32,
-    /// How it ended.
     pub end: End,
     /// The last bytes of its standard output.
     pub stdout: String,

@@ -15,27 +15,12 @@ use std::{
 /// The largest record that is written or read, in bytes. Lists that grow with a release belong in `release::record`.
 const FILE_MAX: u64 = 64 << 20;
 
-/// What went wrong with a spool file.
 #[derive(Debug, thiserror::Error)]
 pub enum SpoolError {
-    /// The file system said no.
     #[error("{what} {path}: {source}")]
-    Io {
-        /// What was attempted.
-        what: &'static str,
-        /// On which file.
-        path: PathBuf,
-        /// Why not.
-        source: io::Error,
-    },
-    /// The content does not read.
+    Io { what: &'static str, path: PathBuf, source: io::Error },
     #[error("{path} cannot be parsed: {why}")]
-    Damaged {
-        /// Which file.
-        path: PathBuf,
-        /// What is wrong with it.
-        why: String,
-    },
+    Damaged { path: PathBuf, why: String },
 }
 
 /// The claim on a unit.
@@ -48,7 +33,6 @@ pub enum Claim {
     Void,
 }
 
-/// One unit's directory.
 #[derive(Debug, Clone)]
 pub struct Spool {
     dir: PathBuf,
@@ -60,7 +44,6 @@ impl Spool {
         Self { dir: dir.into() }
     }
 
-    /// Where it is.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -89,12 +72,10 @@ impl Spool {
         }
     }
 
-    /// Who claimed it.
     pub fn claimed(&self) -> Result<Option<Claim>, SpoolError> {
         read_json(&self.dir.join("started"))
     }
 
-    /// Leaves the result.
     pub fn finish(&self, result: &RunResult) -> Result<(), SpoolError> {
         let path = self.dir.join("result.json");
         let temporary = self.write_temporary("result", result)?;
@@ -106,7 +87,6 @@ impl Spool {
         sync_dir(&self.dir)
     }
 
-    /// The result, once it is there.
     pub fn result(&self) -> Result<Option<RunResult>, SpoolError> {
         let path = self.dir.join("result.json");
         let result: Option<RunResult> = read_json(&path)?;

@@ -27,18 +27,15 @@ impl Tool {
         SEARCH_PATH.split(':').map(|place| Path::new(place).join(name)).find(|file| file.is_file())
     }
 
-    /// With this variable.
     pub fn env(mut self, name: &str, value: impl Into<String>) -> Self {
         self.env.insert(name.to_owned(), value.into());
         self
     }
 
-    /// With this standard input.
     pub fn input(self, input: impl Into<String>) -> Self {
         Self { input: input.into(), ..self }
     }
 
-    /// With another time limit.
     pub fn within(self, limit: Millis) -> Self {
         Self { limit, ..self }
     }

@@ -68,7 +68,6 @@ impl Transcript {
         }
     }
 
-    /// Takes more of the stream.
     pub fn push(&mut self, more: &[u8]) {
         if self.written >= STREAM_MAX {
             return;

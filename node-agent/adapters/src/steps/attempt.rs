@@ -17,7 +17,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// One attempt's directory.
 #[derive(Debug, Clone)]
 pub struct AttemptDir {
     /// Its name, unique per rollout, step, attempt and token.
@@ -73,7 +72,6 @@ pub fn name_prefix(rollout: RolloutId, step: StepId, attempt: Attempt) -> String
 }
 
 impl AttemptDir {
-    /// The directory of `work` below `spool`.
     pub fn new(spool: &Path, work: &Work) -> Self {
         let name = name_prefix(work.rollout, work.step, work.attempt) + &token_word(work.token);
         Self { dir: spool.join(&name), name }
@@ -120,7 +118,6 @@ impl AttemptDir {
         if marks.len() > known { write_json(&path, &marks) } else { Ok(()) }
     }
 
-    /// The marks.
     pub fn marks(&self) -> Result<BTreeMap<String, Mark>, SpoolError> {
         Ok(read_json(&self.file("marks.json"))?.unwrap_or_default())
     }

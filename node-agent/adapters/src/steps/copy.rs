@@ -21,7 +21,7 @@ async fn state(step: &CopyFiles) -> Result<Copy, Failure> {
     blocking(move || reach(step.from.as_ref(), || copy::look(&step))).await
 }
 
-/// A proof that the log keeps, with the hash that the old files have to have on a way back.
+/// The step's result for the log, with the hash that the old files must have in a rollback.
 fn done(step: &CopyFiles, hash: String, done: Done) -> Done {
     let outputs = [(StepValue::Files(step.to.clone()).of(&step.database), hash)].into();
     Done { outputs, ..done }

@@ -52,8 +52,8 @@ impl Secrets for Given {
     }
 }
 
-/// The name in a SQLite database's directory that members open; the door `path-per-epoch` takes it away and gives it
-/// back (`database::engines::sqlite`).
+/// The name in a SQLite database's directory that members open; the lockout method `path-per-epoch` removes and restores
+/// it (`database::engines::sqlite`).
 const SQLITE_LINK: &str = "current";
 
 /// Where what serves opens a database that is a file; `None` for one with a server.
@@ -62,7 +62,6 @@ pub(crate) fn serving_path(spec: &DatabaseSpec) -> Option<PathBuf> {
     Some(Path::new(directory).join(SQLITE_LINK))
 }
 
-/// Makes adapters.
 #[derive(Clone)]
 pub(crate) struct Engines {
     means: Means,
@@ -102,7 +101,6 @@ impl Engines {
         trials.entry(name.clone()).or_default().clone()
     }
 
-    /// The adapter of one database.
     pub(crate) fn open(
         &self,
         name: &DatabaseName,

@@ -32,12 +32,10 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// What a host must know of itself.
 #[derive(Debug, Clone)]
 pub struct HostSettings {
     /// The agent's data directory; `spool/`, `services/` and `grants/` below it are this crate's.
     pub data_dir: PathBuf,
-    /// The member whose host this is.
     pub member: MemberName,
     /// The binary that knows `step-runner`: this very program.
     pub program: PathBuf,
@@ -62,7 +60,7 @@ pub(crate) struct Steps {
     pub peers: peers::Peers,
     /// How far the proofs of running attempts are. Lost with the agent, and then begun anew: that is only slower.
     proofs: Mutex<BTreeMap<String, SettleProgress>>,
-    /// Held by the step that marks the ledgers first; see [`Steps::mark_effect`].
+    /// Held by the step that marks the fencing tables first; see [`Steps::mark_effect`].
     marking: tokio::sync::Mutex<()>,
 }
 
@@ -92,8 +90,8 @@ impl Steps {
         self.proofs.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), progress);
     }
 
-    /// What the work itself fills: the token, and where databases are. What serves opens a SQLite database by its link,
-    /// which the door keeps; the path that earlier steps told is that of one grant.
+    /// What the work itself fills: the token, and where databases are. The application opens a SQLite database by its link,
+    /// which the lockout manages; the path that earlier steps reported belongs to one migration attempt.
     pub(crate) fn values(&self, work: &Work) -> Values {
         let mut values = Values::default();
         values.plain("token", attempt::token_word(work.token));

@@ -5,11 +5,8 @@ use lockkeeper_core::ids::MemberName;
 use std::sync::OnceLock;
 use tokio::sync::{mpsc, oneshot};
 
-/// One question.
 pub struct Question {
-    /// Who is asked.
     pub member: MemberName,
-    /// What.
     pub query: FactsQuery,
     /// Takes the answer, or why there is none.
     pub answer: oneshot::Sender<Result<HostFacts, String>>,

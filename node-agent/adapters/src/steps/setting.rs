@@ -1,5 +1,6 @@
-//! Settings of a profile as steps: what one is now is read, captured and owed before it is changed, and read back after
-//! every change. Knows only the profile's two commands, or that the database's adapter switches it, not what a setting means.
+//! Settings of a profile as steps: the current value is read and recorded as a temporary change before it is changed, and read
+//! back after every change. Knows only the profile's two commands, or that the database's adapter switches it, not what a setting
+//! means.
 
 use super::{
     Steps, reading_back,
@@ -219,7 +220,7 @@ impl Steps {
         Ok(Postcheck::Proven(reading_back(work, self.attempt(work).done(evidence)?, &now)))
     }
 
-    /// The new release may have done away with it, so what is read is told and not judged.
+    /// The new release may have removed the setting, so its value is reported but not checked.
     pub(crate) async fn kept(&self, work: &Work, setting: &Setting) -> Done {
         let now = self.read_setting(work, setting).await;
         let evidence = match now {

@@ -1,8 +1,8 @@
-//! Whether another group under the same name acts here: asked of the databases' ledgers before every effect that others
-//! could see, because a copy of all members finds nothing wrong in itself.
+//! Whether another group under the same name acts here: checked in the databases' fencing tables before every effect that
+//! others could see, because a copy of all members finds nothing wrong in itself.
 //!
-//! An effect on a shared target is marked in the ledger first, and is not begun without. What this host does to itself is
-//! only looked at: a start of the application must not wait for a ledger that this host has no login for.
+//! An effect on a shared target does not begin until it is marked in the fencing table. For an effect on this host alone the
+//! table is only read: a start of the application must not wait for a table that this host has no login for.
 
 use super::{Steps, engines::Engines};
 use futures::future::join_all;
@@ -15,7 +15,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 /// How long a look that need not succeed may keep an action waiting.
 const LOOK_WITHIN: Duration = Duration::from_secs(2);
 
-/// What an action owes the ledgers.
+/// What an action has to check or mark in the fencing tables.
 enum Duty {
     /// Nothing: nobody outside this host sees it.
     Nothing,
@@ -49,14 +49,14 @@ fn duty(engines: &Engines, work: &Work) -> Result<Duty, Failure> {
     })
 }
 
-/// Whether this host may work the ledger beside a database: it may be its executor, and there is a login for it.
+/// Whether this host may write a database's fencing table: it may be its executor, and there is a login for it.
 fn manages_fencing_table(work: &Work, spec: &DatabaseSpec) -> bool {
     let login = !spec.engine.has_server() || spec.admin.is_some();
     login && (spec.executors.is_empty() || spec.executors.contains(&work.me))
 }
 
 impl Steps {
-    /// What the look before an effect says, if the effect may not be done for the ledgers' sake.
+    /// The result of the pre-check, if the fencing tables forbid the effect.
     pub(crate) async fn look_for_twin(&self, work: &Work) -> Option<Precheck> {
         let answer = match duty(&self.engines, work) {
             Ok(Duty::Nothing) => Ok(()),
@@ -69,10 +69,10 @@ impl Steps {
         answer.err().map(Refusal::into_precheck)
     }
 
-    /// Marks an effect in the ledgers before it is begun.
+    /// Marks an effect in the fencing tables before it is begun.
     ///
-    /// Drains that are handed out together have the same mark. They let one write it and then find it there, instead of queueing
-    /// for the ledger's lock.
+    /// Drains that are handed out together have the same mark. They let one write it and then find it there, instead of queueing for
+    /// the table's lock.
     pub(crate) async fn mark_effect(&self, work: &Work) -> Result<(), Failure> {
         let first = matches!(work.action, Action::Drain(_)).then(|| self.marking.try_lock());
         if matches!(first, Some(Err(_))) {

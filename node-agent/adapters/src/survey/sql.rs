@@ -25,7 +25,6 @@ fn mysql() -> &'static str {
 pub struct Administrator {
     /// Its protocol.
     pub family: Family,
-    /// Its port.
     pub port: u16,
     /// Its socket, or of PostgreSQL the directory of that, if it is not the client's usual one.
     pub socket: Option<String>,

@@ -21,7 +21,6 @@ use std::{
 /// members has no more at once on one host.
 const KEPT_MAX: usize = 256;
 
-/// A host that is timed.
 pub struct Timed<H> {
     host: H,
     spent: Mutex<BTreeMap<Key, u64>>,
@@ -30,7 +29,6 @@ pub struct Timed<H> {
 type Key = (RolloutId, StepId, Attempt, Token);
 
 impl<H: Host> Timed<H> {
-    /// Times `host`.
     pub fn new(host: H) -> Self {
         Self { host, spent: Mutex::default() }
     }

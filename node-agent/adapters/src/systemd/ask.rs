@@ -27,7 +27,6 @@ pub(super) async fn systemctl(words: &[&str], units: &[String], limit: Millis) -
 pub struct Properties(Vec<(String, String)>);
 
 impl Properties {
-    /// From what it has printed.
     pub fn of(text: &str) -> Self {
         let lines = text.lines().filter_map(|line| line.split_once('='));
         Self(lines.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())

@@ -3,10 +3,8 @@
 
 use std::collections::BTreeMap;
 
-/// Variables by name.
 pub(crate) type Environment = BTreeMap<String, String>;
 
-/// `NAME=VALUE` words as variables.
 pub(crate) fn assignments(words: Vec<String>) -> Environment {
     let split = words.iter().filter_map(|word| word.split_once('='));
     split.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

@@ -4,17 +4,13 @@ use super::Properties;
 use crate::spawn::blocking;
 use std::{io, path::PathBuf};
 
-/// The way to systemd.
 #[derive(Debug, Clone)]
 pub struct Manager {
-    /// The program that asks it.
     pub systemctl: PathBuf,
 }
 
-/// Why there is no answer.
 #[derive(Debug)]
 pub enum ManagerError {
-    /// `systemctl` could not be run.
     NotStarted(io::Error),
     /// It failed.
     Failed {
@@ -25,7 +21,6 @@ pub enum ManagerError {
     },
 }
 
-/// What matters of a unit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UnitFacts {
     /// Its own name: what was asked for may be an alias.

@@ -73,7 +73,6 @@ fn quoted(word: &str) -> String {
     format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// What to run.
 pub(crate) struct Transient<'a> {
     pub name: &'a str,
     pub service: &'a Service,

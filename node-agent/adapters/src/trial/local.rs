@@ -16,7 +16,6 @@ const OWNER_OF_TABLES: &str = "select coalesce((select r.rolname::text from pg_c
     where not r.rolsuper and t.schemaname not in ('pg_catalog', 'information_schema') \
     group by r.rolname order by count(*) desc, r.rolname limit 1), '')";
 
-/// See the module.
 pub struct LocalTrial(Arc<Tries>);
 
 impl LocalTrial {
@@ -50,17 +49,14 @@ impl LocalTrial {
         Ok(Self(tries))
     }
 
-    /// How far it is.
     pub fn progress(&self) -> Trials {
         self.0.known().clone()
     }
 
-    /// Whether it has ended and cleaned up.
     pub fn is_over(&self) -> bool {
         self.0.goes_on().is_none()
     }
 
-    /// Asks it to end.
     pub fn cancel(&self) {
         self.0.told(Some(&TrialAsk::End));
     }

@@ -1,4 +1,4 @@
-//! An upgrade that is tried by day: the live database is copied, and the vendor's tool upgrades the copy in a place where it reaches
+//! An upgrade that is tried beforehand: the live database is copied, and the vendor's tool upgrades the copy in a place where it reaches
 //! nothing else. One trial at a time, in the background; whoever looks at this host is told how far it is.
 
 mod changes;
@@ -440,13 +440,13 @@ impl Tries {
     }
 }
 
-/// A failure that tells nothing of the night.
+/// A failure that says nothing about the real upgrade.
 const fn open(failure: Failure) -> (TrialVerdict, Failure) {
     (TrialVerdict::Open, failure)
 }
 
-/// What it tells that no copy could be made. Nothing, if the server was away or the night does not need what failed: a dump where the
-/// server copies, room for one where a program keeps the backup.
+/// What a failure to make the copy says about the upgrade. Nothing, if the server was unreachable or the upgrade does not need what
+/// failed: a dump where the server copies, disk space for one where a program keeps the backup.
 fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (TrialVerdict, Failure) {
     let backup_method = order.targets.databases.get(database).map(|spec| &spec.backup_method);
     match (backup_method, refusal.code) {

@@ -1,4 +1,4 @@
-//! Runs the new release on the migrated copy, and judges what users would get from it.
+//! Runs the new release on the migrated copy, and checks what users would get from it.
 
 use super::{
     open,

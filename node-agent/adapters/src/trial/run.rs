@@ -292,7 +292,7 @@ impl Run<'_> {
         Ok(seen)
     }
 
-    /// As the rollout judges it.
+    /// Checks the result by the same rules as a rollout.
     async fn migrated(&self, step: &UpgradeDatabase, result: RunResult) -> Result<String, Failure> {
         let tool = what(&step.command);
         result.check_result(&tool, &step.command)?;
@@ -334,7 +334,7 @@ impl Run<'_> {
     }
 }
 
-/// The tool as at night, but for a login of the copy. It ends with its agent.
+/// The tool as in the real upgrade, but with a login of the copy. It ends with its agent.
 fn job(
     step: &UpgradeDatabase,
     copy: &dyn TrialCopy,

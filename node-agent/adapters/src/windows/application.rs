@@ -49,7 +49,6 @@ enum Kind {
     Service,
 }
 
-/// One site, pool or service.
 #[derive(Debug, Clone, Copy)]
 pub struct ApplicationPart<'a> {
     tool: &'a [String],
@@ -190,7 +189,6 @@ impl fmt::Display for ApplicationPart<'_> {
     }
 }
 
-/// Looks at every part.
 pub async fn state(service: &WindowsService) -> ServiceState {
     let mut seen = Vec::new();
     for part in parts(service) {

@@ -5,12 +5,9 @@ use super::{run, same, told};
 use crate::{HostCode, spawn::End};
 use lockkeeper_agent::host::Failure;
 
-/// A site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IisSite {
-    /// Its name.
     pub name: String,
-    /// Where it listens.
     pub bindings: Vec<Binding>,
     /// `Started`, `Stopped`, on its way there, or `Unknown` while the web server itself is stopped.
     pub state: String,
@@ -23,7 +20,6 @@ pub struct Binding {
     pub protocol: String,
     /// An address of this host, or `*`.
     pub address: String,
-    /// Its port.
     pub port: u16,
     /// The name by which it is asked; may be empty.
     pub host: String,
@@ -32,7 +28,6 @@ pub struct Binding {
 /// An application: `SITE/PATH`, and `SITE/` for a site's root.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IisApplication {
-    /// Its name.
     pub name: String,
     /// The pool whose processes serve it.
     pub pool: String,
@@ -81,7 +76,6 @@ fn binding(text: &str) -> Option<Binding> {
     Some(Binding { protocol, address, port: port.parse().ok()?, host })
 }
 
-/// All sites.
 pub async fn sites() -> Result<Vec<IisSite>, Failure> {
     Ok(list("site").await?.into_iter().map(site).collect())
 }
@@ -96,7 +90,6 @@ pub(super) fn no_site(sites: &[IisSite], name: &str) -> Failure {
     HostCode::PartUnknown.failure(format!("IIS has no site {name:?}; it has {there:?}"))
 }
 
-/// All applications.
 pub async fn applications() -> Result<Vec<IisApplication>, Failure> {
     let application = |(name, about): (String, String)| {
         let pool = about.strip_prefix("applicationPool:").unwrap_or(&about).to_owned();
@@ -110,7 +103,6 @@ pub(super) async fn attribute(kind: &str, name: &str, attribute: &str) -> Result
     Ok(told(&[&appcmd(), "list", kind, name, &format!("/text:{attribute}")]).await?.trim().to_owned())
 }
 
-/// Changes one.
 pub(super) async fn set(kind: &str, name: &str, attribute: &str, value: &str) -> Result<(), Failure> {
     told(&[&appcmd(), "set", kind, &format!("/{kind}.name:{name}"), &format!("/{attribute}:{value}")])
         .await

@@ -68,7 +68,6 @@ pub struct Order<'a> {
     pub strict: bool,
 }
 
-/// How it went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InstallerOutcome {
     /// The release is installed.

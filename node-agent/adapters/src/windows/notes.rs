@@ -20,7 +20,6 @@ pub struct Notes<'a>(pub &'a Path);
 pub struct NoteFile(pub PathBuf);
 
 impl NoteFile {
-    /// Whether it was written and not removed since.
     pub fn exists(&self) -> bool {
         self.0.exists()
     }
@@ -41,7 +40,6 @@ impl NoteFile {
         written.map_err(files(&self.0))
     }
 
-    /// Removes it if it exists.
     pub fn remove(&self) -> Result<(), Failure> {
         match fs::remove_file(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -31,9 +31,7 @@ pub struct PartNames {
 /// What is there of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PresentParts {
-    /// Sites.
     pub sites: Vec<String>,
-    /// Application pools.
     pub pools: Vec<String>,
     /// Key names of services.
     pub services: Vec<String>,
@@ -69,7 +67,6 @@ fn pools(all: &[IisApplication], places: &[&str]) -> Result<Vec<String>, Failure
 }
 
 impl PartNames {
-    /// Looks them up.
     pub async fn find(&self) -> Result<PresentParts, Failure> {
         if self.sites.is_empty() && self.applications.is_empty() && self.services.is_empty() {
             // Of nothing it would be true that all of it is stopped.

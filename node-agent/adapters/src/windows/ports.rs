@@ -30,7 +30,6 @@ fn moving<'s>(site: &'s IisSite, among: &[u16]) -> Result<(u16, Vec<&'s Binding>
     }
 }
 
-/// The site's port.
 pub async fn read(site: &str, among: &[u16]) -> Result<u16, Failure> {
     Ok(moving(iis::named(&iis::sites().await?, site)?, among)?.0)
 }

@@ -19,7 +19,6 @@ const LISTS: [&str; 2] = [
 /// What Windows Installer knows of the products that are installed for all users.
 const PRODUCTS: &str = r"SOFTWARE\Microsoft\Windows\CurrentVersion\Installer\UserData\S-1-5-18\Products";
 
-/// One entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     /// The name of its key; of a package of Windows Installer the product code.
@@ -30,7 +29,6 @@ pub struct Program {
     pub version: String,
 }
 
-/// A product that is installed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InstalledProduct {
     /// Its newest entry.

@@ -47,7 +47,6 @@ fn spread<'v>(group: &'v str, count: usize, allowed: &[&str]) -> Result<Vec<&'v 
     }
 }
 
-/// What it is now.
 pub async fn read(parts: &PresentParts) -> Result<String, Failure> {
     let (mut of_services, mut of_web) = (Vec::new(), Vec::new());
     for key in &parts.services {

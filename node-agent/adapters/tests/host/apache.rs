@@ -1,4 +1,4 @@
-//! A real Apache httpd, judged by who answers its clients.
+//! A real Apache httpd, verified by who answers its clients.
 
 use crate::{
     balancer::Load,

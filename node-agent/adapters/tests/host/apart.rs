@@ -1,4 +1,5 @@
-//! A place apart: what runs there reads this host, and reaches and changes nothing of it but through one door.
+//! The sandbox: what runs there reads this host, but reaches and changes nothing of it except through one forwarded
+//! connection.
 
 use super::support::{program, script};
 use lockkeeper_adapters::{

@@ -392,7 +392,7 @@ async fn a_balancer_of_several_processes_is_refused() {
     answers.await.unwrap();
 }
 
-/// A balancer knows no tokens: which of two groups may work it, the ledger of the database says.
+/// A balancer knows no tokens: the database's fencing table decides which of two groups may control it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_the_whole_group_drains_and_admits_nothing() {
     let (n1, n2) = pair().await;

@@ -203,7 +203,7 @@ async fn an_agent_that_says_ready_fails_the_drain_while_all_serve() {
     site.all_serve().await;
 }
 
-/// It says so before the night, by a question and not by trying.
+/// This is found before the upgrade, by a query and not by trying.
 #[tokio::test]
 async fn a_socket_that_may_not_set_is_found_without_setting() {
     let webs = applications().await;

@@ -1,4 +1,4 @@
-//! Holding requests in a real HAProxy and a real nginx, judged by what clients get and when.
+//! Holding requests in a real HAProxy and a real nginx, verified by what clients get and when.
 
 use crate::{
     proxy::Proxy,

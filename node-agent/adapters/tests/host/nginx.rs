@@ -1,4 +1,4 @@
-//! A real nginx, judged by its files, its own log and who answers.
+//! A real nginx, verified by its files, its own log and who answers.
 
 use crate::{
     front::free_address,

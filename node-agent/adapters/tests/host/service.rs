@@ -314,7 +314,8 @@ async fn a_service_with_commands_is_started_once_and_its_daemon_lives_on() {
     assert!(!lives(pid));
 }
 
-/// The rollout was aborted between the promise to give the service back and its stop (LK6104 in a way back, otherwise).
+/// The rollout was aborted after it had recorded the temporary change, but before the stop (otherwise LK6104 in the
+/// rollback).
 #[tokio::test]
 async fn one_that_was_to_be_stopped_and_never_was_is_given_back_as_it_runs() {
     let root = tempfile::tempdir().unwrap();

@@ -26,12 +26,10 @@ use std::{
 
 pub use lockkeeper_kit::files::step_runner as program;
 
-/// A host below `data`.
 pub fn host(data: &Path) -> SystemHost {
     SystemHost::new(settings(data))
 }
 
-/// What it knows of itself.
 pub fn settings(data: &Path) -> HostSettings {
     HostSettings {
         data_dir: data.to_owned(),
@@ -180,13 +178,11 @@ pub fn give_away(path: &Path) {
     }
 }
 
-/// User and group.
 pub fn owner(path: &Path) -> (u32, u32) {
     let meta = std::fs::symlink_metadata(path).unwrap();
     (meta.uid(), meta.gid())
 }
 
-/// Kills with SIGKILL.
 pub fn kill_9(pid: u32) {
     send(pid, Signal::KILL);
 }

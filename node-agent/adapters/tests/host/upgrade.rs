@@ -1,4 +1,4 @@
-//! The upgrade step on a real SQLite database behind its door: one run of the tool, judged by the schema it leaves.
+//! The upgrade step on a real SQLite database under lockout: one run of the tool, verified by the schema it leaves.
 
 use super::support::{carry_out, cut_off, host, member, script, wait_for, work};
 use lockkeeper_adapters::SystemHost;
@@ -33,7 +33,7 @@ pub struct Bed {
 }
 
 impl Bed {
-    /// A database with its door shut and this member's grant open.
+    /// A database under lockout, with a migration attempt open for this member.
     pub async fn granted() -> Self {
         let root = tempfile::tempdir().unwrap();
         let data = root.path().join("db");
@@ -93,7 +93,7 @@ impl Bed {
         };
         let databases = BTreeMap::from([(main_database(), spec)]);
         let targets = Targets { balancers: BTreeMap::new(), databases, members: BTreeMap::new() };
-        // The holder runs the tool and makes the secret; somebody else works the door.
+        // The migrating node runs the tool and makes the secret; another member manages the lockout.
         let accounts =
             matches!(action, Action::CreateLogin(_) | Action::UpgradeDatabase(_) | Action::Prove(_));
         let me = if accounts { member() } else { MemberName::new("n2").unwrap() };
@@ -173,7 +173,7 @@ async fn the_migrating_node_upgrades_the_file_of_its_grant_and_the_members_serve
     let open = Work { captured: Some(bed.captured.clone()), ..bed.work(8, 30, Action::Unlock(bed.action())) };
     let opened = carry_out(&host, &open).await.unwrap();
     assert_eq!(opened.read_back.as_ref(), Some(&bed.captured));
-    // What serves opens the door's link, and a probe sees the schema through it.
+    // The application opens the link that the lockout manages, and a probe sees the schema through it.
     let link = bed.root.path().join("db/current").display().to_string();
     let mut look = script("test \"$DB\" = \"$LINK\" && test -e \"$DB\"");
     look.env = BTreeMap::from([("DB".into(), "{database.main.path}".into()), ("LINK".into(), link)]);
@@ -351,7 +351,7 @@ async fn a_set_goes_back_whole_or_not_at_all() {
     fs::create_dir_all(&from).unwrap();
     fs::write(&original, "one").unwrap();
     let copy = CopyFiles { database: main_database(), set: "set-1".into(), from, to, ahead: false };
-    // What was copied by day is no part of the set, and what users write afterwards is.
+    // The advance copy is not yet the backup, which also has what users write afterwards.
     let ahead = Action::CopyFiles(CopyFiles { ahead: true, ..copy.clone() });
     let early = carry_out(&host, &bed.work(6, 20, ahead)).await.unwrap();
     assert!(early.outputs.is_empty() && early.evidence.contains("files copied: 1"), "{early:?}");

@@ -17,7 +17,6 @@ use tokio::{
     time::Instant,
 };
 
-/// What it answers.
 #[derive(Debug, Clone)]
 pub struct Page {
     pub status: u16,

@@ -12,13 +12,11 @@ const MASTER: &str = "select, insert, update, delete, create, drop, reload, proc
 /// The dynamic ones that RDS and Cloud SQL document. They are assumed for Azure, whose list has only the static ones.
 const DYNAMIC: &str = "APPLICATION_PASSWORD_ADMIN, ROLE_ADMIN, XA_RECOVER_ADMIN";
 
-/// One server.
 #[derive(Debug)]
 pub struct ManagedMysql {
     heartbeat: Option<IdleSession>,
     /// Its `sql` works only for Cloud SQL, which keeps `root`.
     pub server: Server,
-    /// Its certificate.
     pub tls: TlsFiles,
     /// The customer's administrator.
     pub master: &'static str,

@@ -11,13 +11,11 @@ use std::fs;
 const WAL_FUNCTIONS: [&str; 3] =
     ["pg_current_wal_lsn", "pg_current_wal_insert_lsn", "pg_current_wal_flush_lsn"];
 
-/// One server.
 #[derive(Debug)]
 pub struct ManagedPostgres {
     heartbeat: Option<IdleSession>,
     /// Its `sql` acts as the master user.
     pub server: Server,
-    /// Its certificate.
     pub tls: TlsFiles,
     /// The provider's superuser.
     pub superuser: &'static str,

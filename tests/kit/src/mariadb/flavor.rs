@@ -8,7 +8,6 @@ pub fn mysql_programs() -> Option<PathBuf> {
     std::env::var_os("LOCKKEEPER_MYSQL").map(PathBuf::from)
 }
 
-/// Whether MySQL is tested.
 pub fn is_mysql() -> bool {
     mysql_programs().is_some()
 }

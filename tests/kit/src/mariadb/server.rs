@@ -78,12 +78,10 @@ impl Server {
         });
     }
 
-    /// Its error log.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.home.path().join("log.err")).unwrap_or_default()
     }
 
-    /// Shuts it down in order.
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         self.process.wait().unwrap();
@@ -107,7 +105,6 @@ impl Server {
         self.signal(Signal::STOP);
     }
 
-    /// It goes on.
     pub fn thaw(&self) {
         self.signal(Signal::CONT);
     }

@@ -28,7 +28,6 @@ pub struct Server {
 }
 
 impl Server {
-    /// An empty one.
     pub fn start() -> Self {
         Self::with_files(|data| files::copy(&TEMPLATE, data))
     }
@@ -75,7 +74,6 @@ impl Server {
         .unwrap();
     }
 
-    /// Its data directory.
     pub fn data(&self) -> PathBuf {
         self.dir.path().join("data")
     }
@@ -116,7 +114,6 @@ impl Server {
         })
     }
 
-    /// Makes a standby the primary.
     pub fn promote(&self) {
         self.must(&mut self.control(&["promote"]));
     }
@@ -126,7 +123,6 @@ impl Server {
         self.signal(Signal::STOP);
     }
 
-    /// It goes on.
     pub fn thaw(&self) {
         self.signal(Signal::CONT);
     }

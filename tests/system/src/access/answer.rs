@@ -23,7 +23,6 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// What an answer means.
     pub fn of(heard: &Heard) -> Self {
         match heard {
             Heard::Message(_) | Heard::End => Answer::Reached,

@@ -13,7 +13,6 @@ use std::fmt;
 const HOUR_MS: u64 = 3_600_000;
 const MINUTE_MS: u64 = 60_000;
 
-/// A kind of caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Caller {
     /// Offers the usual protocol and shows nothing.
@@ -22,7 +21,6 @@ pub enum Caller {
     Foreign,
     /// An admin whose certificate, issued by us, ended an hour ago.
     Expired,
-    /// A person with this role.
     Person(Role),
     /// Another node.
     Node,
@@ -36,7 +34,6 @@ pub enum Caller {
     Group,
 }
 
-/// Every one.
 pub const ALL: [Caller; 12] = [
     Caller::Nobody,
     Caller::Foreign,

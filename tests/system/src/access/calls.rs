@@ -10,7 +10,6 @@ const SERVICE_FIELD: i32 = 6;
 /// See [`SERVICE_FIELD`].
 const METHOD_FIELD: i32 = 2;
 
-/// One call of one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
     /// `Operator`.
@@ -19,11 +18,9 @@ pub struct Call {
     pub method: String,
     /// `/lockkeeper.v1.Operator/Status`.
     pub path: String,
-    /// Who may make it.
     pub needs: Needs,
 }
 
-/// Who may make a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     /// A role with this right, or (reading) a node.

@@ -47,17 +47,14 @@ while heard := agent.recv(65536):
 /// What came back first.
 #[derive(Debug)]
 pub enum Heard {
-    /// A message.
     Message(Vec<u8>),
     /// The end of the answer, without a message and without an error.
     End,
-    /// An error.
     Status {
         /// As gRPC has it.
         code: Code,
         /// As `deploy/errors` has it.
         page: Option<String>,
-        /// For people.
         text: String,
     },
 }
@@ -66,7 +63,7 @@ pub enum Heard {
 pub enum Handshake {
     /// Open: the server's first bytes were seen.
     Open(Box<Wire>),
-    /// Shut, with this alert.
+    /// Rejected, with this TLS alert.
     Alert(&'static str),
 }
 

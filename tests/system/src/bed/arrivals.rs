@@ -10,7 +10,6 @@ const WITHIN: Duration = Duration::from_secs(60);
 /// Where agents listen.
 pub const AGENTS: u16 = 7440;
 
-/// Packets that reached one host.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Arrived {
     /// At the agents' port.
@@ -33,7 +32,6 @@ pub fn count(host: &Host, senders: &[Ipv4Addr]) -> Result<()> {
     Ok(())
 }
 
-/// What arrived since.
 pub fn arrived(host: &Host) -> Result<Arrived> {
     let json = host.run(WITHIN, &["nft", "-j", "list", "table", "inet", "drill"])?.ok()?;
     let value: serde_json::Value = serde_json::from_str(&json)?;

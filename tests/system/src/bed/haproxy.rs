@@ -13,7 +13,6 @@ use super::host::{Daemon, Host};
 use super::process::wait_for;
 use super::{FRONT, tools};
 
-/// The backend's name.
 pub const BACKEND: &str = "app";
 /// The runtime socket's port on the balancer's host.
 pub const RUNTIME_PORT: u16 = 9999;
@@ -25,10 +24,8 @@ const STATE_WITHIN: Duration = Duration::from_secs(60);
 
 const TEMPLATE: &str = include_str!("../../scripts/haproxy.cfg.template");
 
-/// The running balancer.
 #[derive(Debug)]
 pub struct Haproxy {
-    /// Its host.
     pub host: Host,
     server: Option<Daemon>,
 }
@@ -148,7 +145,6 @@ impl Haproxy {
         Ok(())
     }
 
-    /// All servers by name.
     pub fn servers(&self) -> Result<Vec<(String, ServerState)>> {
         let answer = self.ask(&format!("show servers state {BACKEND}"))?;
         let rows = answer.lines().skip(2).filter(|line| !line.trim().is_empty());

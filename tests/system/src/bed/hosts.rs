@@ -17,9 +17,7 @@ use tempfile::TempDir;
 /// Empty hosts that reach each other.
 #[derive(Debug)]
 pub struct Hosts {
-    /// The balancer's.
     pub front: Host,
-    /// The database's.
     pub db: Host,
     /// Where the load comes from; also the operator's desk.
     pub client: Host,
@@ -31,7 +29,6 @@ pub struct Hosts {
     pub guard: Guard,
     /// Held as long as the bed is there.
     pub lock: Vec<File>,
-    /// Their files.
     pub directory: Directory,
 }
 
@@ -82,7 +79,6 @@ impl Directory {
         Ok(Self { files: Some(files), path, passed: false })
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -14,7 +14,6 @@ use super::process::{Ran, wait_for};
 use super::tools::{self, Releases};
 use super::{NEW, OLD};
 
-/// Kinto's port on every member.
 pub const PORT: u16 = 8888;
 /// Kinto starts in 1.5 to 2 s on an idle machine; three at once beside a compiler take longer.
 const READY_WITHIN: Duration = Duration::from_secs(180);
@@ -28,10 +27,8 @@ pub const TEMPLATE: &str = include_str!("../../scripts/kinto.ini.template");
 const CONTROL: &str = include_str!("../../scripts/kintoctl.sh");
 const FIRST_START: &str = include_str!("../../scripts/kinto-first-start.sh");
 
-/// One member.
 #[derive(Debug)]
 pub struct Member {
-    /// Its host.
     pub host: Host,
 }
 

@@ -14,7 +14,6 @@ use super::{FRONT, tools};
 /// At 20 requests per second a hundred acknowledged writes take twelve seconds.
 const PROGRESS_WITHIN: Duration = Duration::from_secs(180);
 
-/// The running client.
 #[derive(Debug)]
 pub struct Load {
     client: Daemon,
@@ -36,7 +35,6 @@ impl Load {
         Ok(Self { client: host.daemon("load", &argv)?, log: log.into() })
     }
 
-    /// How many writes were acknowledged so far.
     pub fn acknowledged(&self) -> Result<usize> {
         let log = fs::read_to_string(&self.log)?;
         Ok(log.lines().filter(|line| line.contains("\"hash\"") && line.contains("\"ok\": true")).count())
@@ -56,7 +54,6 @@ impl Load {
     }
 }
 
-/// Reads a client's log.
 pub(super) fn entries(log: &Path) -> Result<Vec<Value>> {
     Ok(fs::read_to_string(log)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
 }

@@ -1,4 +1,5 @@
-//! Three nodes of a stand-in on one PostgreSQL behind one HAProxy, and the judge of their nights. Knows no product.
+//! Three nodes of a stand-in on one PostgreSQL behind one HAProxy, and the verification of their rollouts. Knows no
+//! product.
 
 use super::{
     DB,
@@ -35,11 +36,9 @@ const USER: &str = "exec curl -s -m 2 -o /dev/null --rate 5/s -H 'Connection: cl
 /// What is known of a stand-in beforehand.
 #[derive(Debug, Clone, Copy)]
 pub struct Product {
-    /// Names its program and its folders below `/opt`, `/etc` and `/var/log`.
     pub name: &'static str,
     /// What it starts with, and what it is taken to, hop by hop.
     pub releases: &'static [&'static str],
-    /// Its databases: the names in the cluster file and on the server.
     pub databases: &'static [(&'static str, &'static str)],
     /// What its program is told, with `{release}`.
     pub arguments: &'static str,

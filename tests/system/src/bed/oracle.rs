@@ -1,5 +1,5 @@
-//! The oracle's door: a directory of evidence in, a verdict out. The judging itself is `tests/oracle/kinto.py`, which
-//! shares no code with Lockkeeper or with this crate.
+//! The interface to the oracle: a directory of evidence in, a verdict out. The checks are in `tests/oracle/kinto.py`,
+//! which shares no code with Lockkeeper or with this crate.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,24 +21,20 @@ pub struct Evidence {
     since: String,
 }
 
-/// What the oracle found.
 #[derive(Debug, Deserialize)]
 pub struct Verdict {
     /// Nothing was violated.
     pub ok: bool,
-    /// One entry a check.
     pub checks: Vec<Check>,
     /// The table for people.
     #[serde(default, skip_deserializing)]
     pub table: String,
 }
 
-/// One check.
 #[derive(Debug, Deserialize)]
 pub struct Check {
     /// Its name, for example `one_migration`.
     pub name: String,
-    /// Whether it holds.
     pub ok: bool,
     /// What was found, in words.
     pub found: String,
@@ -58,27 +54,25 @@ impl Evidence {
         Ok(Self { directory, since: since.into() })
     }
 
-    /// A file of it.
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
 
-    /// The directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Lets the oracle judge a rollout that went through. An error means it could not judge at all.
+    /// Runs the oracle on a rollout that completed. An error means that it reached no verdict.
     pub fn verify(&self) -> Result<Verdict> {
         self.run_oracle(&[])
     }
 
-    /// The same of a rollout in which a first upgrader was shut out half-way and another took over.
+    /// The same for a rollout in which the first migrating node was locked out half-way and another took over.
     pub fn verify_taken_over(&self) -> Result<Verdict> {
         self.run_oracle(&["--taken-over"])
     }
 
-    /// Lets the oracle judge a rollout that broke and was restored.
+    /// The same for a rollout that failed and was restored.
     pub fn verify_restored(&self) -> Result<Verdict> {
         self.run_oracle(&["--restored"])
     }

@@ -30,8 +30,8 @@ const UP_WITHIN: Duration = Duration::from_secs(180);
 /// One statement of the bed's own.
 const ASK_WITHIN: Duration = Duration::from_secs(120);
 
-/// While this file is there, no migration gets beyond the step that it is in. A file, because a session that holds a lock would
-/// be a stranger behind the shut door.
+/// While this file is there, no migration gets beyond the step that it is in. A file, because a session that holds a lock would be
+/// an unknown client during the lockout.
 const HOLD: &str = "run/postgresql/hold";
 
 /// Every statement is logged: the oracle counts upgrades and writers from it. Keep-alives are short, so that the
@@ -78,10 +78,8 @@ select line from (
     from user_principals u
 ) rows order by part, key collate \"C\"";
 
-/// A running server.
 #[derive(Debug)]
 pub struct Postgres {
-    /// The database host.
     pub host: Host,
     server: Daemon,
 }
@@ -260,7 +258,7 @@ impl Postgres {
         Ok(self.steps_begun(version)? > 0)
     }
 
-    /// How often that step was begun. Reads the log only: a look must not be a session of its own while the door is shut.
+    /// How often that step was begun. Reads only the log, because it must not open a session during the lockout.
     pub fn steps_begun(&self, version: u32) -> Result<usize> {
         let mark = Regex::new(&format!(r"VALUES \('storage_schema_version', '{version}'\)"))?;
         Ok(mark.find_iter(&fs::read(self.csvlog())?).count())

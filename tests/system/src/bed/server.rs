@@ -17,10 +17,8 @@ pub const STATE: &str = "/etc/windows.json";
 const SERVICES: &str = r"HKLM\System\CurrentControlSet\Services";
 const PROGRAMS: &str = r"HKLM\Software\Microsoft\Windows\CurrentVersion\Uninstall";
 
-/// One of them.
 #[derive(Debug)]
 pub struct Server<'a> {
-    /// Its host.
     pub host: &'a Host,
     /// If its agent is the one for Windows.
     pub wine: Option<Wine<'a>>,
@@ -94,7 +92,6 @@ impl<'a> Server<'a> {
         wine.run(&["sc", "start", key]).map(drop)
     }
 
-    /// Removes it, if it is there.
     pub fn remove_service(&self, key: &str) -> Result<()> {
         let Some(wine) = &self.wine else { return self.merge(&json!({ "service": { key: null } })) };
         ["stop", "delete"].into_iter().try_for_each(|verb| wine.try_run(&["sc", verb, key]).map(drop))

@@ -38,7 +38,6 @@ pub trait Ground {
     fn hosts(&self) -> Vec<&Host>;
     /// The host of those who ask.
     fn desk(&self) -> &Host;
-    /// Where its files are.
     fn files(&self) -> &Path;
     /// What an operator of this cluster would write.
     fn cluster_file(&self) -> String;
@@ -266,7 +265,6 @@ impl Site {
         Ok(())
     }
 
-    /// A view as JSON.
     pub fn json(&self, bed: &dyn Ground, at: usize, arguments: &[&str]) -> Result<serde_json::Value> {
         let ran = self.command(bed, at, arguments)?;
         serde_json::from_str(&ran.stdout).with_context(|| format!("{arguments:?} answered {}", ran.stdout))
@@ -299,7 +297,7 @@ impl Site {
             let begun = Instant::now();
             let ran = self.as_person(bed, 0, OLA, &["check"])?;
             println!("check took {:.1} s", begun.elapsed().as_secs_f64());
-            // Who is slow is asked again. Whatever else is found fails the night.
+            // A slow member is asked again. Any other finding is a failure.
             Ok((ran.code == 0 || !ran.stdout.contains("still checking")).then_some(ran))
         })?;
         let told = format!("{}{}", checked.stdout, checked.stderr);

@@ -62,7 +62,6 @@ pub fn browser() -> Result<PathBuf> {
     Ok(installed("venv", "browser.sh")?.join("browser/bin/python"))
 }
 
-/// The program `pwsh`.
 pub fn powershell() -> Result<PathBuf> {
     Ok(installed("powershell", "powershell.sh")?.join("bin/pwsh"))
 }
@@ -123,7 +122,6 @@ pub fn hold(share: Share) -> Result<Vec<File>> {
     Ok(held)
 }
 
-/// The bed's scripts.
 pub fn scripts() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")
 }

@@ -1,4 +1,4 @@
-//! What a database's way back costs: a night whose migration breaks, and its restore, on a database of some gigabytes.
+//! What a backup method costs: a rollout whose migration fails, and its restore, on a database of some gigabytes.
 
 use super::{Figure, pgbackrest};
 use crate::bed::{
@@ -19,7 +19,7 @@ const FILL: &str = "from program 'head -c 187500000 /dev/urandom | base64 -w 100
 /// So many times that, each in a table of its own, so that several jobs have something to share.
 const TABLES: usize = 4;
 
-/// For each kind of way back, where `jobs=N` is a dump by so many: what grows with the database within the outage, and the restore.
+/// For each backup method, where `jobs=N` is a dump with N jobs: the part of the outage that grows with the database, and the restore.
 pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
     let bed = Bed::start(Options::default())?;
     let mut site = Site::beside(&bed)?;

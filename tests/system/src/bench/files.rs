@@ -19,7 +19,7 @@ const BESIDE: usize = 100;
 /// A file's stamp counts once it is a minute old.
 const SETTLED: Duration = Duration::from_secs(62);
 
-/// For a store of so many files, of which users change a hundredth between day and night.
+/// For a store of so many files, of which users change a hundredth between the advance copy and the upgrade.
 #[expect(clippy::disallowed_methods, reason = "files have to grow old")]
 pub fn figures(files: usize) -> Result<Vec<Figure>> {
     let directory = tempfile::tempdir()?;

@@ -54,7 +54,6 @@ ready   = {{ http = "http://{{member.host}}:8080/" }}
 /// The schema's version after an upgrade.
 pub const SCHEMA_AFTER: &str = "26";
 
-/// Reads a cluster file that must be right.
 pub fn read(text: &str) -> Result<ClusterSpec> {
     read_cluster("cluster.toml", text, &ProfileCatalog::built_in())
         .map(|(spec, _)| spec)

@@ -22,7 +22,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Names of the three.
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 /// Until a restarted agent is in the group again, or a new leader commits; above every budget, so that a figure over
 /// budget is measured and not cut.

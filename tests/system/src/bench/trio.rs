@@ -37,11 +37,8 @@ use tokio::{net::TcpListener, sync::watch, task::JoinHandle, time::timeout};
 /// A debug build on a busy machine needs seconds to make voters of all three.
 const VOTERS_WITHIN: Duration = Duration::from_secs(30);
 
-/// One of the three.
 pub struct Voter {
-    /// Its name.
     pub name: MemberName,
-    /// Its coordinator.
     pub coordinator: Coordinator,
     /// Where it listens.
     pub address: String,
@@ -50,11 +47,9 @@ pub struct Voter {
     served: JoinHandle<()>,
 }
 
-/// The three.
 pub struct Trio {
     /// The first founded the group and leads it.
     pub voters: Vec<Voter>,
-    /// The group.
     pub cluster: ClusterId,
     makings: Makings,
     requests: u64,
@@ -163,7 +158,6 @@ impl Trio {
         Ok(begun.elapsed())
     }
 
-    /// Ends all three.
     pub async fn stop(self) -> Result<()> {
         for voter in self.voters {
             if let Some(agent) = voter.agent {
@@ -176,7 +170,6 @@ impl Trio {
     }
 }
 
-/// A person who asks.
 pub fn person(name: &str, role: Role) -> Actor {
     Actor { name: name.to_owned(), role, via: "m1".to_owned() }
 }
@@ -208,7 +201,6 @@ pub fn set_cluster(text: String) -> Result<Order> {
     Ok((Some(person("ada", Role::Admin)), Command::SetCluster { text, profile: String::new(), spec }))
 }
 
-/// The name of the member of this number.
 pub fn name(number: u64) -> Result<MemberName> {
     Ok(MemberName::new(format!("m{number}"))?)
 }

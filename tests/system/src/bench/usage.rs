@@ -16,7 +16,6 @@ pub struct Meter {
 const TICKS_A_SECOND: f64 = 100.0;
 
 impl Meter {
-    /// Starts measuring.
     pub fn start(pid: Pid) -> Result<Self> {
         Ok(Self { pid, at: Instant::now(), ticks: ticks(pid)? })
     }
@@ -51,14 +50,10 @@ pub fn resident_mb(pid: Pid) -> Result<(f64, f64)> {
     Ok((line("VmRSS:")?, line("RssAnon:")?))
 }
 
-/// One end of a TCP connection.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Connection {
-    /// The process that holds it.
     pub pid: i32,
-    /// Its address.
     pub local: String,
-    /// The address of the other end.
     pub peer: String,
 }
 

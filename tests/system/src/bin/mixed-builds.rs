@@ -79,7 +79,7 @@ fn main() -> Result<()> {
     let used = wait_for("the new command", WITHIN, || Ok(Some(notes(&site)?).filter(|count| *count > 0)))?;
     println!("the new command: 0 entries while an older agent was there, {used} afterwards");
 
-    // No way back to the older build: it would misread what is stored.
+    // No downgrade to the older build: it would misread what is stored.
     site.group.agents[last].end(Signal::TERM)?;
     site.group.binary = old;
     site.group.spawn(last)?;

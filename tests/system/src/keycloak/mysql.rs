@@ -22,7 +22,6 @@ use std::{
 const HOME: &str = "/var/lib/mysql";
 const SOCKET: &str = "--socket=/var/lib/mysql/s.sock";
 
-/// The server, on its host.
 #[derive(Debug)]
 pub struct MySql {
     _server: Daemon,
@@ -62,7 +61,6 @@ impl MySql {
 #[derive(Debug)]
 pub struct KeycloakOnMySql {
     _haproxy: Haproxy,
-    /// The database server.
     pub mysql: MySql,
     members: Vec<Host>,
     client: Host,

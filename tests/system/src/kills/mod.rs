@@ -1,7 +1,7 @@
 //! One real agent killed with `kill -9` somewhere in a rollout, at every place there is: whatever was turned must be as it
 //! was, the database upgraded once, and nobody asked to help who need not be.
 //!
-//! Three agents of the shipped binary on loopback with the demo's balancer, a SQLite database behind the shipped door, and
+//! Three agents of the shipped binary on loopback with the demo's balancer, a SQLite database with the real lockout, and
 //! services and a migration that are small scripts: they keep books of their own and can kill the agent that runs them. A
 //! relay before the balancer's socket does the same to the agent that changes something there.
 

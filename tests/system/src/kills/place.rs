@@ -3,7 +3,6 @@
 use anyhow::{Context, Result, bail};
 use std::{fmt, str::FromStr};
 
-/// Who is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Victim {
     /// Who leads the group.
@@ -19,7 +18,6 @@ pub enum Place {
     Entry {
         /// Counted from the entry that starts the rollout, which is 1.
         entry: u64,
-        /// Who is killed.
         victim: Victim,
     },
     /// By the so many-th act of a service, the balancer or the migration: whoever asks for it is killed by it.

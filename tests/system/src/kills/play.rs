@@ -25,7 +25,6 @@ const OUTCOME: Duration = Duration::from_millis(20);
 /// Largest answer: a status of three members has some ten kilobytes.
 const ANSWER_MAX: usize = 1 << 22;
 
-/// How a rollout ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
     /// Entries of the log from the one that started it to its end.

@@ -15,7 +15,6 @@ use std::{
     thread,
 };
 
-/// Where it listens.
 pub fn socket(root: &Path) -> PathBuf {
     root.join("relay.sock")
 }

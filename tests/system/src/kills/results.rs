@@ -38,7 +38,6 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// Counts them.
     pub fn of(done: &BTreeMap<Place, String>) -> Self {
         Self {
             places: done.len(),

@@ -48,7 +48,7 @@ pub fn status(site: &KillSite) -> Result<Value> {
     site.group.json(&["status", "--json", "--linearizable"])
 }
 
-/// Waits for the end and judges the outcome; answers what people had to do.
+/// Waits for the end and verifies the outcome; returns what people had to do.
 pub fn finish(site: &mut KillSite, to: &str) -> Result<Vec<String>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let since = applied(&status(site)?)?;

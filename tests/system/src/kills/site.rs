@@ -23,7 +23,6 @@ use std::{
 
 /// Members, agents and servers.
 pub const NAMES: [&str; 3] = ["n1", "n2", "n3"];
-/// The balancer's backend.
 const BACKEND: &str = "app";
 /// One answer of the balancer, or one health check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(60);
@@ -40,7 +39,6 @@ const SCRIPTS: [(&str, &str); 4] = [
 /// The site. Dropping it ends all processes and removes all files.
 #[derive(Debug)]
 pub struct KillSite {
-    /// The agents.
     pub group: Loopback,
     /// The release in use; the schema has the same number.
     pub version: u32,
@@ -94,7 +92,6 @@ impl KillSite {
         Ok(site)
     }
 
-    /// Where everything lies.
     pub fn path(&self) -> &Path {
         self.group.path()
     }

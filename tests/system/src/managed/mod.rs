@@ -54,7 +54,6 @@ enum Model {
 /// The site. Dropping it ends all processes and removes all files.
 #[derive(Debug)]
 pub struct ManagedSite {
-    /// The agents.
     pub group: Loopback,
     model: Model,
     service: Service,

@@ -1,5 +1,5 @@
 //! Three agents on loopback and one real MariaDB server or Galera cluster, with an application that writes all the time and tells which schema it
-//! met. Knows files, processes and SQL; judges by the server's rows alone.
+//! met. Knows files, processes and SQL; verifies by the server's rows alone.
 
 use crate::{
     bed::{process::wait_for, tools::script},
@@ -18,7 +18,6 @@ use std::{
     time::Duration,
 };
 
-/// The members.
 pub const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 const UP_WITHIN: Duration = Duration::from_secs(120);
 const SCRIPTS: [(&str, &str); 4] = [
@@ -27,7 +26,7 @@ const SCRIPTS: [(&str, &str); 4] = [
     ("migrate.sh", include_str!("migrate.sh")),
     ("service.sh", include_str!("service.sh")),
 ];
-/// The application writes with `app`; nobody but the owner of its own login may write while the door is shut.
+/// The application writes with `app`; nobody but the owner of its own login may write during the lockout.
 const SCHEMA: &str = "
 create user lockkeeper@'%' identified by 'lockkeeper-secret'; grant all on *.* to lockkeeper@'%' with grant option;
 create database appdb character set utf8mb4; create user app@'%' identified by 'app-secret'; grant all on appdb.* to app@'%';
@@ -37,7 +36,6 @@ create table visit (id serial primary key, member varchar(20), app int, met int)
 /// The site. Dropping it ends all processes and removes all files.
 #[derive(Debug)]
 pub struct MariaSite {
-    /// The agents.
     pub group: Loopback,
     /// The servers. The application uses the last.
     pub nodes: Vec<Server>,

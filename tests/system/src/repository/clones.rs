@@ -25,10 +25,10 @@ use std::{
 
 /// Any command but the rehearsal.
 const WITHIN: Duration = Duration::from_secs(180);
-/// A night of two members.
+/// For a rollout on two members.
 const REHEARSED_WITHIN: Duration = Duration::from_secs(600);
 
-/// Two, because whoever upgrades the database cannot work its door.
+/// Two, because the migrating node cannot also manage the lockout.
 const PLACE: Place = Place {
     members: &[("c1", Ipv4Addr::new(10, 77, 0, 41)), ("c2", Ipv4Addr::new(10, 77, 0, 42))],
     front: Ipv4Addr::new(10, 77, 0, 43),

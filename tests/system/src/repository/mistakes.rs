@@ -1,5 +1,5 @@
 //! What people do by hand while a rollout has the repository, and how they put it right. Most would do harm without one: see
-//! the controls beside the nights. Knows where Lockkeeper keeps backup sets, and nothing else of it.
+//! the controls beside the rollout tests. Knows where Lockkeeper keeps backup sets, and nothing else of it.
 
 use super::{ALFRESCO, COPY_WITHIN, NEW, OLD, Repository, copied};
 use crate::bed::{
@@ -47,7 +47,7 @@ impl Repository {
         Ok(())
     }
 
-    /// Somebody corrects something in the database when tonight's backup is taken already. There must be none of earlier nights.
+    /// Somebody corrects something in the database after this rollout's backup. There must be no backup of an earlier rollout.
     pub fn write_after_the_backup(&self) -> Result<()> {
         wait_for("a backup set", BACKUP_WITHIN, || Ok(self.sets()?.pop()))?;
         self.nodes.postgres.ask(ALFRESCO.name, "insert into alf_server values ('10.77.0.99')").map(drop)
@@ -73,7 +73,7 @@ impl Repository {
         self.nodes.members[1].run(COPY_WITHIN, &words)
     }
 
-    /// Somebody puts another night's dump into tonight's backup set; the content is of tonight.
+    /// Somebody puts an earlier rollout's dump into the latest backup, whose content files stay.
     pub fn mix_two_backups(&self) -> Result<()> {
         let sets = self.sets()?;
         let [other, .., tonight] = sets.as_slice() else { bail!("there are no two backup sets: {sets:?}") };
@@ -87,7 +87,7 @@ impl Repository {
         Ok(())
     }
 
-    /// Tonight's set is whole again.
+    /// Undoes [`Self::mix_two_backups`].
     pub fn part_the_backups(&self) -> Result<()> {
         let tonight = self.sets()?.pop().context("a backup set")?;
         Ok(fs::rename(right_dump(&tonight), tonight.join(DUMP))?)

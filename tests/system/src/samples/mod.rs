@@ -1,5 +1,5 @@
 //! The three products that live on Windows, each by the `[parameters]` of its sample in `deploy/sample` and with no script of a site:
-//! a night whose upgrade fails and is restored, then one that goes well and is rolled back afterwards.
+//! a rollout whose upgrade fails and is restored, then one that goes well and is rolled back afterwards.
 //! A person does what is asked, where it is asked.
 //!
 //! Members, balancer and databases are the bed's, so PostgreSQL stands for SQL Server. With `wine`, the directory of the programs for

@@ -72,7 +72,6 @@ fn configuration_manager(asked: &Asked<'_>) -> Result<bool> {
     Ok(true)
 }
 
-/// Takes the sample through a course.
 pub fn profisee(wine: Option<&Path>, course: Course) -> Result<()> {
     let bed = MasterData::start()?;
     let store = bed.nodes.store();

@@ -1,7 +1,7 @@
-//! A scripted client tries every call of every service as nobody, a stranger, a late comer, a person of each
-//! role, a node, a joining machine, and on the local socket as root and as a member of its group. Prints the
-//! table of outcomes; any difference from the contract fails, and so does a call of which the contract does not
-//! say who may make it. Needs root, to become somebody else.
+//! A scripted client tries every call of every service without a certificate, with a foreign or expired one, as a
+//! person of each role, a node, a joining machine, and on the local socket as root and as a member of its group.
+//! Prints the table of outcomes; any difference from the contract fails, and so does a call of which the contract
+//! does not say who may make it. Needs root, to become somebody else.
 
 use anyhow::{Context, Result, bail, ensure};
 use lockkeeper_coordinator::pki::PkiStore;
@@ -141,7 +141,8 @@ impl Bench {
                 Ok((Answer::of(&heard), Some(heard)))
             }
             Handshake::Alert(alert) => {
-                // And through the shut door: nothing that was said before the server had looked may be answered.
+                // Ignoring the alert: a request sent before the server has checked the certificate must get no
+                // answer.
                 let address = agent.address.clone();
                 let deaf = channel(move || {
                     let (address, config) = (address.clone(), config.clone());

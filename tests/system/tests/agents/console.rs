@@ -1,4 +1,4 @@
-//! A night in a real browser: `tests/system/scripts/console.py` clicks, real agents do.
+//! A rollout in a real browser: `tests/system/scripts/console.py` clicks, real agents do.
 
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{

@@ -1,4 +1,4 @@
-//! A member whose host is cut off is excluded while its application runs on: the upgraded database stays shut until its
+//! A member whose host is cut off is excluded while its application runs on: the upgraded database stays locked until its
 //! agent hears of that and stops it.
 
 use crate::unattended::PATIENCE;

@@ -27,7 +27,7 @@ fn a_frozen_upgrader_writes_nothing_more_into_mariadb() -> Result<()> {
         .trim()
         .parse()?;
     let rollout = || -> Result<Value> { Ok(site.group.json(&["status", "--json"])?["rollout"].clone()) };
-    // By the leader's word: the holder may know of its grant before the others.
+    // Ask the leader: the migrating node may know of its attempt before the others.
     let status = site.group.json(&["status", "--json", "--linearizable"])?;
     let grant = status["rollout"]["grant"]["main"].clone();
     let at = NAMES.iter().position(|name| grant["member"] == *name).context("somebody holds the grant")?;
@@ -93,7 +93,7 @@ fn an_upgrade_of_mariadb_is_tried_on_a_copy_while_the_application_writes() -> Re
     let planned = plan(&site.group, &["--to", "2.0"])?.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(planned.contains("the copy was upgraded"), "{planned}");
 
-    // What only this database has stops the tool by day, and keeps the night from beginning.
+    // A constraint that only this database has fails the trial, which keeps the upgrade from starting.
     site.sql("alter table appdb.schema_version add constraint below_two check (version < 2)")?;
     let failed = site.group.run(&["trial", "--to", "2.0"])?;
     println!("{}", failed.stdout);

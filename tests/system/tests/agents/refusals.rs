@@ -218,7 +218,7 @@ fn an_edited_plan_with_a_correct_hash_is_neither_approved_nor_started() -> Resul
     Ok(())
 }
 
-/// What blocks `check` blocks the night: a migration waits for the lock of the dead with users out, and gives up.
+/// What blocks `check` blocks the upgrade: the migration would wait for a stale lock during the outage, and give up.
 #[test]
 fn a_lock_of_the_dead_refuses_the_plan_and_its_start() -> Result<()> {
     const LOCK: &str = "import sqlite3, sys\nc = sqlite3.connect(sys.argv[1])\n\

@@ -1,4 +1,4 @@
-//! A real rollout at night: it waits for its window, and people are told of what they should know, whoever leads.
+//! A real unattended rollout: it waits for its window, and people are told of what they should know, whoever leads.
 
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{

@@ -12,7 +12,6 @@ use lockkeeper_tests::{
 use rustix::process::Signal;
 use std::fs;
 
-/// The witness.
 const WITNESS: usize = 2;
 
 #[test]

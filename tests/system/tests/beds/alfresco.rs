@@ -1,6 +1,6 @@
-//! A product whose first started node upgrades the database, through three nights: one that is broken off in time, one whose
-//! upgrade fails half-way, and one that goes well. In each people make the mistakes of `coordinator/core/tests/all/facts.md`. Judged by what the nodes
-//! themselves did.
+//! A product whose first started node upgrades the database, through three rollouts: one that is aborted in time, one whose
+//! upgrade fails half-way, and one that goes well. In each, people make the mistakes of
+//! `coordinator/core/tests/all/facts.md`. Verified by what the nodes themselves did.
 
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
@@ -37,7 +37,7 @@ fn no_plan_with_mixed_releases(bed: &Repository, site: &Site) -> Result<()> {
     bed.part_the_releases()
 }
 
-/// The way back past the point of no return, on which people are in the way twice; each time it waits until that is mended.
+/// The rollback past the point of no return. People obstruct it twice; each time it waits until that is fixed.
 fn restored_in_spite_of_people(bed: &Repository, site: &Site) -> Result<()> {
     let restore = || site.operator(&bed.nodes, &["restore", "--reason", "a script failed"]);
     // M-02: with the product's own login, on a member.
@@ -111,10 +111,10 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     begin(&bed, &site)?;
     bed.write_after_the_backup()?;
     site.told(&bed.nodes, WITHIN, &["LK5223"])?;
-    // The database's door is still open.
+    // The database is not locked out yet.
     let back = bed.restart_the_servers()?;
     ensure!(back.is_empty(), "{back:?} came back by themselves in the middle of the outage");
-    // On the way back a member that works alone is as wrong as on the way forward.
+    // A member that works alone is as wrong in the rollback as in the upgrade.
     bed.keep_apart("n3")?;
     site.operator(&bed.nodes, &["abort", "--reason", "nobody knows who wrote"])?;
     the_last_is_kept_apart(&bed, &site, "n3")?;
@@ -135,7 +135,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     begin(&bed, &site)?;
     let early = bed.nodes.start_beside_the_upgrade(since)?;
     println!("{early} was started by hand while the database was upgraded, and could not log in");
-    // A superuser no door keeps out; that one was there is for a person to know.
+    // The lockout cannot keep a superuser out, so a person must be told that one connected.
     bed.nodes.visit_beside_the_upgrade("alfresco")?;
     site.told(
         &bed.nodes,
@@ -149,7 +149,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.ends(&bed.nodes, WITHIN, "completed")?;
     good(bed.verify(since, NEW, 1, &[]))?;
 
-    // That is accepted: what the second night copied goes, and what serves stays.
+    // That is accepted: what the second rollout copied goes, and what serves stays.
     ensure!(copies(&bed)? > 1, "the copy of the second night is not set aside");
     let plan = "/etc/lockkeeper/clean.plan";
     let ran = site.as_person(&bed.nodes, 0, OLA, &["plan", "--clean-up", "-o", plan])?;

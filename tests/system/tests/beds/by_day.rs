@@ -1,4 +1,4 @@
-//! What would stop a night is found while everybody is served: each thing is planted alone, `apply` names it, and nothing begins.
+//! What would stop an upgrade is found while users are served: each fault is planted alone, `apply` names it, and nothing begins.
 
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::bed::{
@@ -16,7 +16,7 @@ const ACT_WITHIN: Duration = Duration::from_secs(60);
 /// What a plant leaves running until it is mended.
 type Left = Option<Daemon>;
 
-/// Something that would stop the night.
+/// Something that would stop the upgrade.
 struct Plant {
     what: &'static str,
     /// What people are told.

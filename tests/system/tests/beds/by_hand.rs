@@ -1,5 +1,5 @@
-//! The bed proves itself before Lockkeeper enters it: the runbook done by hand in the right order is judged good by
-//! the oracle, and the mistakes of a wiki page at night are judged bad, each by the check that is meant for it.
+//! Tests the bed without Lockkeeper: the oracle accepts the runbook done by hand in the right order, and rejects the
+//! typical mistakes of a manual upgrade, each by the check that is meant for it.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ impl Stopwatch {
     }
 }
 
-/// Drain, stop, dump, shut, upgrade once, open, start one by one, admit when proven.
+/// Drain, stop, dump, lock out, upgrade once, unlock, start one by one, admit when healthy.
 fn by_hand(bed: &Bed) -> Result<()> {
     let mut watch = Stopwatch(Instant::now());
     for member in &bed.members {
@@ -148,7 +148,7 @@ fn the_wiki_page_at_night_is_judged_bad() -> Result<()> {
     Ok(())
 }
 
-/// A judge that never convicts proves nothing: the oracle plants 24 faults in a good run's logs and must catch each.
+/// An oracle that never fails shows nothing: it plants 24 faults in a good run's logs and must catch each.
 #[test]
 fn the_oracle_catches_what_is_planted() -> Result<()> {
     let oracle = concat!(env!("CARGO_MANIFEST_DIR"), "/../oracle/kinto.py");

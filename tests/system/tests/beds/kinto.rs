@@ -1,5 +1,5 @@
 //! A real cluster goes from one release to the next under Lockkeeper: three Kinto members on PostgreSQL behind HAProxy,
-//! under load, by the command line alone, judged by logs that are not Lockkeeper's.
+//! under load, by the command line alone, verified by logs that are not Lockkeeper's.
 
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::bed::{
@@ -23,7 +23,7 @@ fn upgrade(
     let plan = site.planned(bed)?;
     let ran = site.as_person(bed, 0, OLA, &["apply", &plan, "--yes"])?;
     ensure!(ran.code == 0, "apply ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
-    // Told by PostgreSQL's own log, which needs no session: the door is shut.
+    // Told by PostgreSQL's own log, which needs no session: the database is locked out.
     let begun = wait_for("the first migration step", ROLLOUT_WITHIN, || {
         Ok(bed.postgres.step_begun(24)?.then_some(()))
     });
@@ -144,7 +144,7 @@ fn kinto_is_upgraded_although_the_leader_is_killed_in_the_middle() -> Result<()>
     Ok(())
 }
 
-/// A member that is in no cluster file still has sessions when the door is to be shut: it blocks and is named, nothing of it
+/// A member that is in no cluster file still has sessions when the lockout is due: it blocks and is named, nothing of it
 /// is ended, and the rollout goes on by itself once a person has stopped it.
 fn blocks_until_stopped(bed: &Bed, site: &Site, forgotten: &Member) -> Result<()> {
     let address = forgotten.host.address().context("it has an address")?.to_string();

@@ -1,5 +1,5 @@
-//! Somebody upgraded the database and the first member by hand, as the wiki says, and then the night went wrong:
-//! `plan --adopt` finishes it. Judged by the logs of PostgreSQL, HAProxy and the client: one migration, the one by hand.
+//! Somebody upgraded the database and the first member by hand, as the wiki says, and then got stuck: `plan --adopt`
+//! finishes the upgrade. Verified by the logs of PostgreSQL, HAProxy and the client: one migration, the one by hand.
 
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::bed::{

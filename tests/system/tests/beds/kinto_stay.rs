@@ -1,5 +1,5 @@
-//! The first start of the new Kinto stays in service, and the other members do not come up: once the night ends by a restore, once
-//! they are mended and it goes on.
+//! The first start of the new Kinto stays in service, and the other members do not come up: once the rollout ends with a restore, once
+//! they are fixed and it goes on.
 
 use crate::kinto::{GUIDES_PROFILE, by_the_guides_profile};
 use anyhow::{Context as _, Result, ensure};
@@ -26,7 +26,7 @@ fn break_services(bed: &Bed, broken: bool) -> Result<()> {
     Ok(())
 }
 
-/// Which members have a process that was given a minted login.
+/// Which members have a process that was given a temporary login.
 fn first_starts(bed: &Bed) -> Result<Vec<usize>> {
     let runs =
         |at: usize| bed.members[at].host.run(WITHIN, &["pgrep", "-f", "[k]into start --ini .*/credential"]);

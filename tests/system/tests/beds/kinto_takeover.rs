@@ -1,5 +1,5 @@
 //! A Kinto member is frozen in the middle of the migration, longer than every time-out; another one takes over; then it
-//! thaws and tries to go on. Judged by PostgreSQL's own log: what it sends after that is refused.
+//! thaws and tries to go on. Verified by PostgreSQL's own log: what it sends after that is refused.
 
 use anyhow::{Context, Result, bail, ensure};
 use lockkeeper_tests::bed::{
@@ -62,7 +62,7 @@ fn taken_over(policy: &str) -> Result<()> {
     let ran = site.as_person(&bed, 0, OLA, &["apply", &plan, "--yes"])?;
     ensure!(ran.code == 0, "apply ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
 
-    // Told by PostgreSQL's own log, which needs no session: the door is shut.
+    // Told by PostgreSQL's own log, which needs no session: the database is locked out.
     wait_for("the first migration step", ROLLOUT_WITHIN, || Ok(bed.postgres.step_begun(24)?.then_some(())))?;
     let grant =
         site.json(&bed, 0, &["status", "--json", "--linearizable"])?["rollout"]["grant"]["main"].clone();

@@ -1,6 +1,6 @@
-//! A product whose instances are all removed and made anew around one upgrade on the primary, through four
-//! nights: one that waits for people and is broken off, one whose upgrade fails half-way, one that goes back when everything is
-//! configured, and one that goes well with people at the vendor's dialog. Judged by what the nodes themselves did.
+//! A product whose instances are all removed and recreated around one upgrade on the primary, through four rollouts: one that waits
+//! for people and is aborted, one whose upgrade fails half-way, one that is rolled back when everything is configured, and one that
+//! goes well with people at the vendor's dialog. Verified by what the nodes themselves did.
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
@@ -79,8 +79,8 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["by-hand", "found \"CLIENT\""])?;
     bed.restart(last)?;
     ensure!(bed.instances() == ["n1"], "instances are left on {:?}", bed.instances());
-    // Then the last one is made on another database. It is healthy, and users do not come. Everything is configured by now, so the way
-    // back removes it in the vendor's order.
+    // Then the last one is made on another database. It is healthy, and users do not come. Everything is configured by now, so the
+    // rollback removes it in the vendor's order.
     bed.choose_another_database(last)?;
     bed.undeclared_secondary(false)?;
     site.told(&bed.nodes, WITHIN, &["by-hand", "5432/elsewhere"])?;

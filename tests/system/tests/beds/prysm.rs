@@ -1,5 +1,5 @@
-//! A product whose old sites and services stand in the new release's way, through three nights: one that waits for the vendor's
-//! support and is broken off, one whose upgrade fails half-way, and one that goes well. Judged by what the servers themselves did.
+//! A product whose old sites and services stand in the new release's way, through three rollouts: one that waits for the vendor's
+//! support and is aborted, one whose upgrade fails half-way, and one that goes well. Verified by what the servers themselves did.
 
 use anyhow::{Result, bail, ensure};
 use lockkeeper_tests::{
@@ -91,7 +91,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     bed.control(&["logging", "disabled"])?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
     good(bed.verify(since, NEW, 1))?;
-    // The next night somebody installs updates of Windows.
+    // Later, somebody installs Windows updates.
     bed.control(&["restart"])?;
     for host in &bed.nodes.members {
         wait_for("the new sites to start by themselves", WITHIN, || {

@@ -1,4 +1,4 @@
-//! The samples of the products on Windows, with every member on Linux. `tests/windows products` has the same nights under Wine.
+//! The samples of the products on Windows, with every member on Linux. `tests/windows products` runs the same rollouts under Wine.
 
 use anyhow::Result;
 use lockkeeper_tests::samples::{self, Course};

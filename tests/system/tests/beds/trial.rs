@@ -1,4 +1,4 @@
-//! An upgrade is tried by day: on a copy, under load, and nothing that belongs to anybody is another afterwards.
+//! An upgrade is tried beforehand: on a copy, under load, and without changing anything else.
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::bed::{
@@ -72,7 +72,7 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
         "{report:#}"
     );
 
-    // What this very data does to the migration is known before the night.
+    // What this very data does to the migration is known before the upgrade.
     bed.postgres.break_migration(25)?;
     let broken = bed.postgres.ask("postgres", SERVER)?;
     let ran = site.as_person(&bed, 0, OLA, &words)?;
@@ -234,7 +234,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     Ok(())
 }
 
-/// The vendor's tool is set up for the live server all the same. A trial server that goes away or is away says nothing against the night.
+/// The vendor's tool is set up for the live server all the same. An unreachable trial server does not count against the upgrade.
 fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site) -> Result<()> {
     let (there, file) = bed.start_trial_server(bed.path(), None)?;
     site.put_cluster(bed, &file)?;

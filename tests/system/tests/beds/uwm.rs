@@ -1,5 +1,5 @@
-//! A product with several databases that replicate to other sites, over two hops: one night that is broken off because a subscriber
-//! stays connected, one whose second database fails half-way, and one for each hop. Judged by what the servers themselves did.
+//! A product with several databases that replicate to other sites, over two hops: one rollout that is aborted because a subscriber
+//! stays connected, one whose second database fails half-way, and one for each hop. Verified by what the servers themselves did.
 
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
@@ -102,8 +102,8 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     let remedy = ["/opt/uwm/uwmctl", "replication", "site-b", "off"];
     site.told(&bed.nodes, WITHIN, &[&remedy.join(" ")])?;
     members[1].run(WITHIN, &remedy)?.ok()?;
-    // Something else is being installed on the first member. It works the doors, so it is not the one that upgrades, and its agent
-    // may be started anew: that tries again at once, and not after half a minute.
+    // Something else is being installed on the first member. It manages the lockouts, so it is not the migrating node, and its agent
+    // may be restarted: that retries at once, and not after half a minute.
     site.told(&bed.nodes, WITHIN, &["LK5011", "1618"])?;
     site.kill_agent(0)?;
     site.start_agent(&bed.nodes, 0)?;

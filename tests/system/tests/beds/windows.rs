@@ -1,4 +1,4 @@
-//! What `lockkeeper windows` refuses, and what no sample's night needs of it. The tools of Windows are stand-ins.
+//! What `lockkeeper windows` refuses, and what no sample's rollout needs of it. The tools of Windows are stand-ins.
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::bed::{host::Host, server::Server};

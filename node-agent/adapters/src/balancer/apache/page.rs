@@ -30,7 +30,6 @@ pub(super) struct Pool {
 
 #[derive(Debug)]
 pub(super) struct Worker {
-    /// Its URL.
     pub name: String,
     /// Host and port.
     pub endpoint: (String, u16),

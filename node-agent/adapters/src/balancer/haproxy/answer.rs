@@ -23,13 +23,10 @@ const OP_UP: [u32; 2] = [1, 2];
 /// and goes when somebody switches it off (`disable health`): then nothing would bring up again what was put down.
 const CHECK_ENABLED: u32 = 0x04;
 
-/// Why an answer cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
-    /// HAProxy answered with a sentence.
     #[error("it answered {0:?}")]
     Refused(String),
-    /// There is no such server.
     #[error("no server {0:?}")]
     NoServer(String),
     /// It has servers by SRV records, and this host is in none of them now.
@@ -37,14 +34,7 @@ pub enum AnswerError {
     NoRecord(String),
     /// A column is missing or not a number.
     #[error("column {column:?} of {table:?}: found {found:?}")]
-    Column {
-        /// Which table.
-        table: &'static str,
-        /// Which column.
-        column: &'static str,
-        /// What is there.
-        found: String,
-    },
+    Column { table: &'static str, column: &'static str, found: String },
 }
 
 /// One line of a table, by column.
@@ -271,7 +261,6 @@ impl Stat {
     /// The row of the backend as a whole.
     pub const BACKEND: &str = "BACKEND";
 
-    /// Reads the answer.
     pub fn read(stat: &str) -> Result<Self, AnswerError> {
         let cells = |row: &Row<'_>| {
             row.cells.iter().map(|(key, cell)| ((*key).to_owned(), (*cell).to_owned())).collect()

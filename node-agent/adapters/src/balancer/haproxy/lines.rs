@@ -46,7 +46,6 @@ impl Haproxy {
         Ok(if changed.is_empty() { paths } else { changed })
     }
 
-    /// The reverse of [`Self::enable_hold`].
     pub async fn disable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
         self.info("Pid").await?;
         // Where they cannot be read, nothing was added.

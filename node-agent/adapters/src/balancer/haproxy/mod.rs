@@ -32,7 +32,6 @@ const ANSWER_MAX: u64 = 1024 * 1024;
 /// The longest list of streams, which is about 20,000 of them.
 const STREAMS_MAX: u64 = 32 * ANSWER_MAX;
 
-/// Where the runtime API listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Socket {
     Unix(PathBuf),
@@ -61,7 +60,6 @@ impl Haproxy {
         Ok(Self { socket: parsed, backend: checked(backend)?.to_owned() })
     }
 
-    /// Asks one command.
     async fn ask(&self, command: &str) -> Result<String, Failure> {
         self.ask_up_to(command, ANSWER_MAX).await
     }
@@ -207,7 +205,6 @@ impl Haproxy {
         self.socket == other.socket
     }
 
-    /// The backend's name.
     pub fn backend(&self) -> &str {
         &self.backend
     }
@@ -219,7 +216,6 @@ impl Haproxy {
         Ok(Millis::from_secs(seconds))
     }
 
-    /// The counters of the backend and its servers.
     pub async fn stat(&self) -> Result<answer::Stat, Failure> {
         let not_read = |error| self.not_read(&error);
         let id = Backend::read(&self.backend, &self.state().await?)

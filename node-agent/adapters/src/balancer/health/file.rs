@@ -19,7 +19,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthFileEntry {
     /// The agent's version; a responder makes way when it changes.
@@ -63,7 +62,6 @@ impl HealthFileEntry {
     }
 }
 
-/// The file of a balancer.
 pub fn path(data: &Path, balancer: &BalancerName) -> PathBuf {
     data.join("health").join(format!("{balancer}.json"))
 }

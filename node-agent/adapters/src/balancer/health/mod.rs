@@ -18,11 +18,8 @@ use std::time::Duration;
 /// What a responder says at `/state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResponderReport {
-    /// The application's address, as in `servers`.
     pub server: String,
-    /// Whether the member is drained.
     pub drained: bool,
-    /// Whether the last check passed.
     pub passing: bool,
     /// Why the application's own check failed last time, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,7 +65,6 @@ impl HealthUrls {
         format!("http://{}:{}/{path}", server.rsplit_once(':').map_or(server, |(host, _)| host), self.port)
     }
 
-    /// Asks the responder of a server.
     pub async fn report(self, server: &str) -> Result<ResponderReport, Failure> {
         let url = self.url(server, "state");
         let report = members::report::<ResponderReport>(&url, Duration::from_secs(4))

@@ -105,7 +105,6 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// From one reading.
     pub fn of(stat: &Stat, spec: &BalancerSpec) -> Self {
         let errors = |row: &str| stat.count(row, "hrsp_5xx") + stat.count(row, "hrsp_other");
         let pages =
@@ -115,13 +114,11 @@ impl Totals {
         Self { held, failed: errors(Stat::BACKEND) + pages }
     }
 
-    /// Both together.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self { held: self.held + other.held, failed: self.failed + other.failed }
     }
 
-    /// What has been added since `before`.
     #[must_use]
     pub const fn minus(self, before: Self) -> Self {
         Self {

@@ -235,7 +235,6 @@ impl Nginx {
         .await
     }
 
-    /// The reverse of [`Self::enable_hold`].
     pub async fn disable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
         self.rewrite(dry, |_, configuration| {
             edits_of(configuration, configuration.without_hold(&self.upstream))

@@ -36,7 +36,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// An order's token, and whether it leaves the host drained.
 pub type Order = Option<(Token, bool)>;
 
-/// What one host needs to know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NlbSettings {
     /// The cluster's address.

@@ -36,7 +36,6 @@ struct Report {
 /// The hosts of one NLB cluster.
 #[derive(Debug, Clone)]
 pub struct Nlb {
-    /// Where each member reports.
     pub port: u16,
 }
 

@@ -24,7 +24,6 @@ use lockkeeper_core::{
 };
 use std::{collections::BTreeMap, net::IpAddr};
 
-/// A balancer of the plan.
 pub(super) fn named(work: &Work, name: &BalancerName) -> Result<Box<dyn Balancer>, Failure> {
     let spec = work.targets.balancers.get(name).ok_or_else(|| {
         HostCode::TargetMissing.failure(format!("the plan has no connection to balancer {name}"))

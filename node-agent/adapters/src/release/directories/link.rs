@@ -39,7 +39,6 @@ pub fn place(link: &Path, target: &str) -> PathBuf {
     link.parent().unwrap_or(Path::new("/")).join(target)
 }
 
-/// Whether the link leads to this directory, however either is written.
 pub fn names(link: &Path, directory: &Path) -> Result<bool, Failure> {
     let Some(target) = target(link)? else { return Ok(false) };
     let absolute = place(link, &target);

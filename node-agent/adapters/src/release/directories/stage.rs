@@ -23,18 +23,14 @@ const TEMPORARY: &str = ".lockkeeper-staging.";
 /// One copy at a time in this process: a dropped step's copy may still be running, and the next sweeps its rest.
 static COPYING: Mutex<()> = Mutex::new(());
 
-/// What is in the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Staged {
     /// Nothing, or an empty directory.
     Absent,
     /// The release as it shall be, with its tree hash.
     Same(String),
-    /// Something else.
     Different {
-        /// The hash it shall have.
         expected: String,
-        /// The hash it has.
         found: String,
     },
 }

@@ -48,7 +48,6 @@ const NOT_BEGUN: &str = "not-begun";
 const SAVED: &str = "saved";
 const TAKEN_OUT: &str = "rolled-back/tree";
 
-/// The files of one migration on this host.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MigrationFiles {
     directory: PathBuf,

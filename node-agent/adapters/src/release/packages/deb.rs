@@ -35,7 +35,6 @@ pub(super) fn qualified(name: &str, architecture: &str) -> String {
     }
 }
 
-/// An entry of dpkg's database.
 struct Entry {
     name: String,
     /// The name for dpkg, which wants the native architecture too if there are several.

@@ -15,7 +15,6 @@ pub(super) trait Manager {
     fn installed(&self) -> io::Result<Installed>;
     /// Fails if an unfinished installation of any package is in the way.
     fn check(&self) -> io::Result<()>;
-    /// The package in a file.
     fn describe(&self, file: &str) -> io::Result<Offer>;
     /// What the repositories have of these packages.
     fn offered(&self, names: &[String]) -> Vec<Offer>;

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-/// How long a way back looks for changes of the release that it goes back to, before it goes on without the answer.
+/// How long a rollback checks the old release for changes, before it goes on without the answer.
 const LOOK_MAX: Duration = Duration::from_secs(15);
 
 fn later_switch(work: &Work) -> Option<SwitchRelease> {

@@ -121,7 +121,6 @@ impl Scan {
         Ok(content)
     }
 
-    /// Records one entry.
     pub(in crate::release) fn add(&mut self, path: &[u8], handle: &Handle) -> io::Result<()> {
         let entry = entry(handle, |found| self.content(found, || File::open(handle.path())))?;
         self.tree.insert(path.to_vec(), entry);
@@ -158,7 +157,6 @@ impl Scan {
 type Visit<'a> = dyn FnMut(&[u8], &Handle) -> io::Result<bool> + 'a;
 
 impl Root {
-    /// What is at one path.
     pub(in crate::release) fn entry(&self, path: &[u8]) -> io::Result<Option<TreeEntry>> {
         self.open(path)?
             .map(|found| entry(&found, |_| hash(&File::open(found.path())?)))
