@@ -18,9 +18,7 @@ pub const GUARD_UNIT: &str = "lockkeeper-containers.service";
 /// The application's part of a project.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Project {
-    /// Its name.
     pub name: String,
-    /// Its directory.
     pub directory: String,
     /// Its Compose files, in their order.
     pub files: Vec<String>,
@@ -84,7 +82,6 @@ pub struct Container {
     pub environment: BTreeMap<String, String>,
     /// What follows its entrypoint.
     pub command: Vec<String>,
-    /// Its working directory.
     pub directory: String,
     /// Its volumes and bind mounts.
     pub mounts: Vec<Mount>,
@@ -102,7 +99,6 @@ pub struct Container {
     pub files: Vec<(String, String)>,
 }
 
-/// See [`Container::mounts`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {
     /// The path on the host.
@@ -114,7 +110,6 @@ pub struct Mount {
 }
 
 impl Container {
-    /// Its service.
     pub fn service(&self) -> &str {
         self.project.main()
     }
@@ -141,7 +136,6 @@ impl Container {
             .collect()
     }
 
-    /// Whether it runs.
     pub fn runs(&self) -> bool {
         self.state == "running"
     }

@@ -46,7 +46,6 @@ const OF_SERVICE: [&str; 17] = [
     "--interactive",
 ];
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerRun {
     /// `podman` or `docker`.

@@ -9,7 +9,6 @@ use std::borrow::Cow;
 /// What some editors write before a text. It says nothing.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Why bytes are no text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
     /// It would pass as UTF-8, and nobody would see it in a password.

@@ -10,7 +10,6 @@ pub use code::FaultCode;
 use serde::Serialize;
 use std::{fmt, ops::Range};
 
-/// How bad a fault is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -20,7 +19,6 @@ pub enum Severity {
     Warning,
 }
 
-/// Where in a file a fault is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Location {
     /// The file's name as it was given.
@@ -38,7 +36,6 @@ pub struct Location {
 pub struct Fault {
     /// Which rule was broken; has a page in `deploy/errors/`.
     pub code: FaultCode,
-    /// How bad.
     pub severity: Severity,
     /// One sentence without a full stop.
     pub message: String,
@@ -53,7 +50,6 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// A fault without a place; severity as the code says.
     pub fn new(code: FaultCode, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -71,21 +67,18 @@ impl Fault {
         Self::new(FaultCode::WouldStop, format!("{subject} would stop the rollout")).found(seen).help(remedy)
     }
 
-    /// Says what was found.
     #[must_use]
     pub fn found(mut self, found: impl Into<String>) -> Self {
         self.found = found.into();
         self
     }
 
-    /// Says what would be accepted.
     #[must_use]
     pub fn allowed(mut self, allowed: impl Into<String>) -> Self {
         self.allowed = allowed.into();
         self
     }
 
-    /// Says what to do.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = help.into();
@@ -105,7 +98,6 @@ pub struct Report {
 }
 
 impl Report {
-    /// Sorts and wraps.
     pub fn new(mut faults: Vec<Fault>, source: String) -> Self {
         faults.sort_by_key(|f| (f.at.as_ref().map_or(usize::MAX, |at| at.span.start), f.code));
         Self { faults, source }
@@ -116,12 +108,10 @@ impl Report {
         Self::new(vec![fault], String::new())
     }
 
-    /// How many errors.
     pub fn errors(&self) -> usize {
         self.faults.iter().filter(|f| f.severity == Severity::Error).count()
     }
 
-    /// How many warnings.
     pub fn warnings(&self) -> usize {
         self.faults.len() - self.errors()
     }

@@ -31,7 +31,6 @@ pub const OPEN_ONCE: Millis = Millis::from_secs(3600);
 /// The longest time a guard can be opened for.
 pub const OPEN_MAX: Millis = Millis::from_secs(24 * 3600);
 
-/// This node's identity, compared with this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum IdentityMatch {
     /// There is none: no agent was ever enrolled here, or its package was purged.
@@ -47,7 +46,6 @@ pub enum IdentityMatch {
 /// What a rollout means for this member's application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberStanding {
-    /// No rollout is active.
     Idle,
     /// One is, and it has not touched this member's application.
     Untouched,
@@ -70,21 +68,19 @@ pub enum Knowledge {
     Young,
     /// This node's last word, older.
     Old,
-    /// Nothing is known.
     Nothing,
 }
 
 /// What was read of the databases, with sessions that write nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Databases {
-    /// They could not be read.
     Unread,
-    /// A ledger has an open grant or a shut door: somebody upgrades.
+    /// A fencing table shows an open migration attempt or a lockout: an upgrade is under way.
     Busy,
     /// A schema is not the one that a plan says goes with the version that is about to start.
     Unfit,
-    /// A schema is not the one this host saw that version work with, and no plan speaks of it; or a ledger knows its
-    /// database at another place.
+    /// A schema is not the one this host saw that version work with, and no plan speaks of it; or a fencing table
+    /// records its database at another place.
     Unlike,
     /// Every schema fits.
     Fit,
@@ -95,38 +91,28 @@ pub enum Databases {
 /// Everything that was seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GuardFacts {
-    /// This node's identity.
     pub identity: IdentityMatch,
-    /// What a rollout means for this member.
     pub standing: MemberStanding,
-    /// Whose word that is.
     pub knowledge: Knowledge,
-    /// What was read of the databases.
     pub databases: Databases,
     /// A person opened the guard on this host (`emergency guard-open`), and that still counts.
     pub opened: bool,
 }
 
-/// May it start?
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GuardVerdict {
-    /// Yes.
     Allow(Reason),
-    /// Yes, and somebody should look.
     Warn(Reason),
-    /// No.
     Refuse(Reason),
 }
 
 impl GuardVerdict {
-    /// Why.
     pub const fn reason(self) -> Reason {
         match self {
             GuardVerdict::Allow(reason) | GuardVerdict::Warn(reason) | GuardVerdict::Refuse(reason) => reason,
         }
     }
 
-    /// Whether the application starts.
     pub const fn starts(self) -> bool {
         match self {
             GuardVerdict::Allow(_) | GuardVerdict::Warn(_) => true,
@@ -135,7 +121,6 @@ impl GuardVerdict {
     }
 }
 
-/// Why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
 pub enum Reason {
     /// No agent belongs to this host.
@@ -361,8 +346,8 @@ pub fn fit(
     }
 }
 
-/// What it means that not every database could be read. One whose ledger knows it at another place may be a copy, and
-/// then this host may be one that nobody noticed. Whoever moved it has a quorum, or opens the guard.
+/// What it means that not every database could be read. One whose fencing table records it at another place may be a
+/// copy, and then this host may be one that nobody noticed. Whoever moved it has a quorum, or opens the guard.
 pub const fn unread(elsewhere: bool) -> Databases {
     if elsewhere { Databases::Unlike } else { Databases::Unread }
 }

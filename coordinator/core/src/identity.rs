@@ -8,7 +8,6 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Reads.
     Viewer,
     /// Reads and operates: apply, pause, resume, abort, retry.
     Operator,
@@ -18,7 +17,6 @@ pub enum Role {
     Admin,
 }
 
-/// What a call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Right {
     /// See state.
@@ -73,7 +71,6 @@ impl fmt::Display for Role {
     }
 }
 
-/// A text that names no role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a role; allowed: viewer, operator, approver, admin")]
 pub struct RoleError(pub String);
@@ -90,7 +87,6 @@ impl std::str::FromStr for Role {
 pub struct Actor {
     /// The operator's name, or `uid:0` on the local socket.
     pub name: String,
-    /// With which role.
     pub role: Role,
     /// Through which agent the call came in.
     pub via: String,

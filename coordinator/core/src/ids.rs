@@ -9,16 +9,12 @@ use std::fmt;
 /// of which the prefix and token take 25), certificate names and file names.
 pub const NAME_MAX: usize = 32;
 
-/// Why a text is not a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// Nothing was given.
     #[error("a name may not be empty")]
     Empty,
-    /// Longer than [`NAME_MAX`] bytes.
     #[error("a name may have at most {NAME_MAX} bytes, found {0}")]
     TooLong(usize),
-    /// A character outside the allowed set.
     #[error("found {0:?}; allowed: a-z, 0-9, '-' and '_', beginning with a letter or digit")]
     Character(char),
 }
@@ -44,13 +40,11 @@ macro_rules! name {
         #[serde(try_from = "String", into = "String")]
         pub struct $type(String);
         impl $type {
-            /// Checks and wraps a name.
             pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
                 let text = text.into();
                 check_name(&text)?;
                 Ok(Self(text))
             }
-            /// The name as text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -96,10 +90,7 @@ name!(
     /// A database, by its name in the cluster file.
     DatabaseName
 );
-name!(
-    /// A profile, by name.
-    ProfileName
-);
+name!(ProfileName);
 name!(
     /// A setting that a rollout changes and gives back, by its name in the profile.
     SettingName
@@ -167,7 +158,6 @@ pub struct RequestId(pub String);
 pub struct CredentialId(pub String);
 
 impl Digest {
-    /// The digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         Self(blake3::hash(bytes).to_hex().to_string())
     }

@@ -12,7 +12,6 @@ pub const HEARD: Millis = Millis(3_000);
 pub struct Asked<'a> {
     /// Whose agent is to stop.
     pub who: &'a MemberName,
-    /// Who votes.
     pub voters: &'a [MemberName],
     /// Agents that were heard of within [`HEARD`].
     pub heard: &'a BTreeSet<MemberName>,
@@ -22,10 +21,8 @@ pub struct Asked<'a> {
     pub rollout: bool,
 }
 
-/// What has to be waited for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
-    /// A rollout is under way.
     Rollout,
     /// Another agent has its turn.
     Away(MemberName),
@@ -77,7 +74,6 @@ mod tests {
         text.split_whitespace().map(|name| MemberName::new(name).unwrap()).collect()
     }
 
-    /// `n1` asks.
     fn asked(voters: &str, heard: &str, away: &str, rollout: bool) -> Option<Wait> {
         let (voters, heard, away) = (names(voters), names(heard).into_iter().collect(), names(away));
         let who = &names("n1")[0];

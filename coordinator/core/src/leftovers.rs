@@ -24,7 +24,6 @@ pub struct Places {
 }
 
 impl Places {
-    /// Those of a member or witness.
     pub fn of(spec: &ClusterSpec, profile: &Profile, host: &MemberName) -> Self {
         let backups = spec.databases.values().map(|database| database.backups.clone());
         let mut places =
@@ -75,7 +74,6 @@ impl FencingServer {
         all
     }
 
-    /// Its name for people.
     pub fn name(&self) -> String {
         self.access.instances.join(", ")
     }

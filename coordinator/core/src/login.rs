@@ -17,13 +17,11 @@ pub struct Login {
     port: Option<u16>,
     /// May be empty.
     pub database: String,
-    /// The account.
     pub user: String,
-    /// Its password.
     pub password: String,
     user_at: Option<Range<usize>>,
     password_at: Option<Range<usize>>,
-    /// And whether a port may stand behind it.
+    /// Where the host stands in the text, and whether a port may stand behind it.
     host_at: Option<(Range<usize>, bool)>,
     port_at: Option<Range<usize>>,
     /// Whether it is for a database, and not for a mail server, say.
@@ -39,7 +37,6 @@ impl Login {
         (if host.is_empty() { "localhost" } else { host }, named.or(self.port).unwrap_or(usual))
     }
 
-    /// Whether the configuration names the port.
     pub fn has_port(&self) -> bool {
         self.port.is_some() || self.host.ends_with(&format!(":{}", endpoint(&self.host).1))
     }
@@ -272,9 +269,7 @@ pub struct Substitute<'a> {
     pub database: &'a str,
     /// Further databases that it migrates.
     pub others: &'a [String],
-    /// The account.
     pub user: &'a str,
-    /// Its password.
     pub password: &'a str,
     /// `HOST:PORT` of the server, if the application connects to a pooler; else empty.
     pub server: &'a str,

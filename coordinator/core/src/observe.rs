@@ -47,7 +47,6 @@ use std::{
 /// What each agent said, or why nothing.
 pub type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
 
-/// What facts are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsQuery {
     /// What to count at balancers. An agent asks only itself for that.
@@ -160,11 +159,8 @@ pub struct SiteQuery {
 /// A precondition of a step, for its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requirement {
-    /// What the step acts on.
     pub subject: String,
-    /// Its kind.
     pub step: ActionKind,
-    /// What must hold.
     pub condition: HostCondition,
 }
 
@@ -180,16 +176,13 @@ pub struct ApplicationQuery {
     pub settings: BTreeMap<SettingName, CommandSpec>,
 }
 
-/// A database to look at.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DatabaseQuery {
-    /// How to reach it.
     pub spec: DatabaseSpec,
     /// SQL that answers the schema's version.
     pub schema: String,
 }
 
-/// What was seen, or why not, value by value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
     /// The answers to `accounts`.
@@ -291,11 +284,8 @@ pub struct HostFacts {
 /// A setting of `agent.toml` that the agent cannot use, and runs without.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingProblem {
-    /// The error code.
     pub code: String,
-    /// What is wrong.
     pub text: String,
-    /// What to do.
     pub remedy: String,
 }
 
@@ -315,7 +305,6 @@ pub struct Late {
     pub subject: String,
     /// What is looked at, such as `the schema`.
     pub what: String,
-    /// How long it was waited for.
     pub waited: Millis,
 }
 
@@ -403,16 +392,14 @@ pub struct Proof {
     /// Who answered, where all agents must reach the same one, such as the host of a balancer.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
-    /// Whether `seen` is to be known before the night, although a rollout could start.
+    /// Whether `seen` is a warning: it should be known beforehand, although a rollout could start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub warns: bool,
 }
 
-/// What an engine says of one database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseFacts {
     /// PostgreSQL: `system identifier/database oid`; SQLite: application id and the directory's inode.
     pub identity: String,
-    /// The schema version as text.
     pub schema: String,
 }

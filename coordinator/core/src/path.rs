@@ -1,4 +1,4 @@
-//! Paths on members, as text. Who plans need not run on the system that a path is meant for, so `std::path` cannot judge it.
+//! Paths on members, as text. The planner need not run on the system that a path is meant for, so `std::path` cannot interpret it.
 
 /// Whether it begins with a drive (`D:\`) or a share (`\\files\`).
 pub fn is_windows(path: &str) -> bool {

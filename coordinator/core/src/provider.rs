@@ -5,14 +5,11 @@
 use crate::spec::Engine;
 use std::fmt;
 
-/// Who runs a database server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Provider {
-    /// Amazon RDS.
     Rds,
     /// Amazon Aurora, which has the roles and procedures of RDS.
     Aurora,
-    /// Google Cloud SQL.
     CloudSql,
     /// Azure Database for PostgreSQL or MySQL, flexible server.
     Azure,
@@ -62,7 +59,6 @@ const MYSQL_DYNAMIC: &str = "'ALLOW_NONEXISTENT_DEFINER', 'CONNECTION_ADMIN', 'R
     'SET_ANY_DEFINER', 'SET_USER_ID', 'SHOW_ROUTINE', 'XA_RECOVER_ADMIN'";
 
 impl Provider {
-    /// Its name for people.
     pub const fn title(self) -> &'static str {
         match self {
             Self::Rds => "Amazon RDS",

@@ -15,16 +15,13 @@ pub struct BootTime(pub u64);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Millis(pub u64);
 
-/// Why a text is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{found:?} is not a duration; allowed: a whole number and ms, s, min or h, such as \"10s\"")]
 pub struct DurationError {
-    /// What was found.
     pub found: String,
 }
 
 impl Millis {
-    /// Whole seconds.
     pub const fn from_secs(seconds: u64) -> Self {
         Self(seconds * 1000)
     }

@@ -11,11 +11,9 @@ use std::{cmp::Ordering, fmt};
 /// The longest version text accepted, in bytes. Version texts become directory names.
 pub const VERSION_MAX: usize = 40;
 
-/// Why a text is not a version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{found:?} is not a version: {}; allowed: {VERSION_ALLOWED}", self.why())]
 pub struct VersionError {
-    /// What was found.
     pub found: String,
 }
 
@@ -30,7 +28,6 @@ const fn fits(c: char) -> bool {
 }
 
 impl VersionError {
-    /// What is wrong with it.
     pub fn why(&self) -> String {
         match (self.found.chars().next(), self.found.chars().find(|c| !fits(*c))) {
             (None, _) => "it is empty".to_owned(),
@@ -49,7 +46,6 @@ impl VersionError {
 pub struct Version(String);
 
 impl Version {
-    /// Checks and wraps a version text.
     pub fn new(text: impl Into<String>) -> Result<Self, VersionError> {
         let text = text.into();
         let good = !text.is_empty()
@@ -60,7 +56,6 @@ impl Version {
         if good { Ok(Self(text)) } else { Err(VersionError { found: text }) }
     }
 
-    /// The version as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -54,7 +54,6 @@ pub struct Stamp {
     pub applied: LogIndex,
     /// Who leads, as far as it knows.
     pub leader: Option<String>,
-    /// Raft term.
     pub term: u64,
     /// True when it hears no quorum: the view may be old.
     pub stale: bool,
@@ -73,7 +72,6 @@ pub struct Sighting {
     /// What its agent last observed of changes to the site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift: Option<crate::observe::Drift>,
-    /// Whether its machine is isolated.
     #[serde(default)]
     pub isolated: bool,
     /// Whether that isolation is proven.
@@ -103,7 +101,6 @@ pub struct CopyView {
 pub struct StatusView {
     /// The cluster's name; empty before `init`.
     pub cluster: String,
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Version of the cluster file in force, 0 for none.
@@ -117,16 +114,12 @@ pub struct StatusView {
     pub changes: Vec<crate::observe::SiteChange>,
 }
 
-/// One member or witness.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
-    /// Name.
     pub name: String,
     /// Whether it runs the application.
     pub role: MemberRole,
-    /// Whether it votes.
     pub voter: bool,
-    /// Whether it is enrolled.
     pub enrolled: bool,
     /// `host:port` of its agent.
     pub address: String,
@@ -135,7 +128,6 @@ pub struct MemberView {
     /// What its agent last observed of the application; none while a rollout has not brought it up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<crate::observe::Health>,
-    /// Its agent's build.
     pub agent_version: String,
     /// What it is doing in the rollout, for people.
     pub phase: String,
@@ -168,20 +160,14 @@ pub struct MemberView {
     pub copies: Vec<CopyView>,
 }
 
-/// A rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RolloutView {
-    /// Its id.
     pub id: u64,
     /// Its plan's hash.
     pub plan: String,
-    /// From this version.
     pub from: String,
-    /// To this one.
     pub to: String,
-    /// Where it stands.
     pub state: RolloutState,
-    /// Who started it.
     pub by: String,
     /// When, unix ms by the log's clock.
     pub started: u64,
@@ -235,7 +221,6 @@ pub struct RolloutView {
     /// By database, what its last failover has kept and lost.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failovers: BTreeMap<String, String>,
-    /// Grants by database.
     pub grant: BTreeMap<String, GrantView>,
     /// Everything that was changed, with its state.
     #[serde(rename = "owed")]
@@ -244,7 +229,6 @@ pub struct RolloutView {
     pub why: Vec<Why>,
     /// Estimated milliseconds of the steps that are not settled, serial ones added up.
     pub forecast: u64,
-    /// Every step.
     pub steps: Vec<StepView>,
 }
 
@@ -255,12 +239,10 @@ impl RolloutView {
     }
 }
 
-/// Why a rollout failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureView {
     /// A word with a page.
     pub code: String,
-    /// A sentence.
     pub text: String,
     /// The output of the command that failed. Only operators get it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -270,13 +252,9 @@ pub struct FailureView {
 /// A step an agent has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CurrentView {
-    /// Step number.
     pub step: u32,
-    /// What.
     pub action: String,
-    /// Where.
     pub target: String,
-    /// Who.
     pub member: String,
     /// Since when, log time.
     pub since: u64,
@@ -284,22 +262,15 @@ pub struct CurrentView {
     pub token: String,
 }
 
-/// A step with its record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepView {
-    /// Number.
     pub id: u32,
-    /// Stage.
     pub stage: String,
     /// Before, in or after the outage.
     pub phase: Phase,
-    /// What.
     pub action: String,
-    /// Where.
     pub target: String,
-    /// Where it stands.
     pub state: StepState,
-    /// Tries.
     pub attempts: u32,
     /// Who does or did it.
     pub member: Option<String>,
@@ -319,7 +290,7 @@ pub struct StepView {
     /// The output of a command that `text` or `not_yet` quotes. Only operators get it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub output: String,
-    /// Part of the way back.
+    /// Part of the rollback.
     pub undo: bool,
 }
 
@@ -329,7 +300,6 @@ impl StepView {
         ActionKind::ALL.into_iter().find(|kind| self.is(*kind))
     }
 
-    /// Whether it is of this kind.
     pub fn is(&self, kind: ActionKind) -> bool {
         self.action == kind.as_str()
     }

@@ -5,38 +5,22 @@ use super::{AuditEntry, AuditHead};
 /// How an entry does not fit behind the ones before it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Break {
-    /// Entries are missing, doubled or out of order.
     #[error(
         "LK3601: found entry {found}, expected entry {expected}: entries were removed, duplicated or reordered"
     )]
-    Order {
-        /// What belongs here.
-        expected: u64,
-        /// What stands here.
-        found: u64,
-    },
+    Order { expected: u64, found: u64 },
     /// The entry, or the digest before it, is not what was written.
     #[error(
         "LK3602: the digest of entry {number} does not match: this entry or the previous one was changed"
     )]
-    Digest {
-        /// The entry.
-        number: u64,
-    },
-    /// The last entry is not the chain's head.
+    Digest { number: u64 },
     #[error(
         "LK3603: the entries end at {found}, but the head is at {head}: the last entries were removed, or the head belongs to another audit log"
     )]
-    Head {
-        /// Where the entries end.
-        found: u64,
-        /// Where the head is.
-        head: u64,
-    },
+    Head { found: u64, head: u64 },
 }
 
 impl Break {
-    /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
             Break::Order { .. } => "LK3601",
@@ -74,7 +58,6 @@ impl Chain {
         Ok(())
     }
 
-    /// The digest and number of the last entry.
     pub fn head(&self) -> &AuditHead {
         &self.head
     }

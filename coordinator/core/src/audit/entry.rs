@@ -17,7 +17,6 @@ const TEXT_MAX: usize = 512;
 pub struct AuditEntry {
     /// Its place in the chain, from 1.
     pub number: u64,
-    /// Log index.
     pub index: LogIndex,
     /// Log time, unix milliseconds.
     pub time: LogTime,

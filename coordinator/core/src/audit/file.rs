@@ -28,15 +28,12 @@ struct Last {
 /// What an audit file holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Verified {
-    /// The group.
     pub cluster: ClusterId,
     /// The agent that wrote it.
     pub source: String,
     /// Where it begins: behind this entry.
     pub after: AuditHead,
-    /// Where it ends.
     pub head: AuditHead,
-    /// Entries in it.
     pub entries: u64,
 }
 
@@ -46,29 +43,23 @@ pub struct Verified {
 pub struct FileFault {
     /// The line, from 1.
     pub line: usize,
-    /// What is wrong with it.
     pub fault: AuditFault,
 }
 
-/// See [`FileFault`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AuditFault {
-    /// The chain breaks here.
     #[error(transparent)]
     Break(#[from] Break),
     /// Not a line of an audit file, or not spelled as it is written.
     #[error("LK3604: not a valid line of an audit file: {0}")]
     Spelling(String),
-    /// First or last line do not have their digest.
     #[error("LK3605: this line does not match its digest")]
     Digest,
-    /// A line is missing.
     #[error("LK3606: the file is cut off: {0}")]
     CutOff(&'static str),
 }
 
 impl AuditFault {
-    /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
             AuditFault::Break(found) => found.code(),
@@ -100,7 +91,6 @@ impl Last {
     }
 }
 
-/// The file for a trail.
 pub fn render(cluster: &ClusterId, source: &str, trail: &Trail) -> String {
     let first = First {
         audit: FORMAT,
@@ -127,7 +117,6 @@ fn spelled<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, AuditFaul
     }
 }
 
-/// An entry from its line.
 pub(super) fn entry(bytes: &[u8]) -> Result<AuditEntry, AuditFault> {
     spelled(bytes)
 }

@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AuditHead {
-    /// Number of entries.
     pub count: u64,
     /// Digest of the last one, 64 hexadecimal digits; empty before the first.
     pub digest: String,

@@ -32,7 +32,6 @@ impl Trail {
         self.entries.iter()
     }
 
-    /// The end of the chain.
     pub fn head(&self) -> AuditHead {
         self.entries.back().map_or_else(|| self.after.clone(), |entry| entry.head())
     }

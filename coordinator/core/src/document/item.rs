@@ -38,7 +38,6 @@ impl<'d> Item<'d> {
         self.value.get_ref()
     }
 
-    /// Records a fault at this value.
     pub fn fault(&self, fault: Fault) {
         self.document.at(self.span(), fault);
     }
@@ -93,12 +92,10 @@ impl<'d> Item<'d> {
         Some(text)
     }
 
-    /// Yes or no.
     pub fn flag(&self) -> Option<bool> {
         self.value.get_ref().as_bool().or_else(|| self.wrong_type("true or false"))
     }
 
-    /// A whole number.
     pub fn integer(&self) -> Option<i64> {
         match self.value.get_ref().as_integer() {
             None => self.wrong_type("a whole number"),
@@ -174,13 +171,11 @@ impl<'d> Item<'d> {
         })
     }
 
-    /// A name.
     pub fn name<T: std::str::FromStr<Err = NameError>>(&self) -> Option<T> {
         let text = self.text()?;
         text.parse().map_err(|error: NameError| self.document.at(self.span(), bad_name(text, &error))).ok()
     }
 
-    /// A list's values.
     pub fn list(&self) -> Option<Vec<Item<'d>>> {
         match self.value.get_ref().as_array() {
             None => self.wrong_type("a list in [ ]"),
@@ -204,7 +199,6 @@ impl<'d> Item<'d> {
         Some(self.list()?.iter().filter_map(text).collect())
     }
 
-    /// A table.
     pub fn table(&self) -> Option<Section<'d>> {
         match self.value.get_ref().as_table() {
             None => self.wrong_type("a table"),

@@ -1,6 +1,5 @@
 //! Where lines and tables of a text begin: looked for once, asked at every fault.
 
-/// The lines of a text.
 pub(super) struct Lines<'t> {
     /// Where each begins.
     starts: Vec<usize>,

@@ -185,7 +185,7 @@ impl<'t> Document<'t> {
         self.errors() > 0
     }
 
-    /// How many were.
+    /// How many errors were recorded so far.
     pub fn errors(&self) -> usize {
         self.faults.borrow().iter().filter(|f| f.severity == Severity::Error).count()
     }
@@ -200,7 +200,6 @@ impl<'t> Document<'t> {
         self.secrets.borrow_mut().push(span);
     }
 
-    /// Everything found.
     pub fn finish(self) -> Report {
         let mut faults = self.faults.into_inner();
         if self.fenced.get() {

@@ -26,7 +26,6 @@ impl<'d> Section<'d> {
         Self { document, path, table, span, asked: RefCell::default(), unlisted: RefCell::default() }
     }
 
-    /// The document this is part of.
     pub fn document(&self) -> &'d Document<'d> {
         self.document
     }

@@ -11,7 +11,6 @@ macro_rules! codes {
         pub enum FaultCode { $($(#[$doc])* $variant,)* }
 
         impl FaultCode {
-            /// Every code.
             pub const ALL: &'static [FaultCode] = &[$(FaultCode::$variant,)*];
 
             /// The code as people see it.
@@ -19,7 +18,6 @@ macro_rules! codes {
                 match self { $(FaultCode::$variant => $code,)* }
             }
 
-            /// How bad breaking this rule is.
             pub const fn severity(self) -> Severity {
                 match self { $(FaultCode::$variant => Severity::$severity,)* }
             }
@@ -29,29 +27,21 @@ macro_rules! codes {
 
 codes! {
     // The document: what any file may get wrong.
-    /// The text is not TOML.
     Syntax = "LK1001", Error;
-    /// A key or table is there twice.
     DuplicateKey = "LK1002", Error;
-    /// A member or witness is there twice.
     DuplicateMember = "LK1003", Error;
     /// The file is larger than any honest one.
     FileTooLarge = "LK1004", Error;
     /// A value of another type than asked for.
     WrongType = "LK1005", Error;
-    /// A key that must be there is not.
     MissingKey = "LK1006", Error;
     /// A key nobody reads.
     UnknownKey = "LK1007", Error;
 
     // Values.
-    /// Not a name.
     BadName = "LK1101", Error;
-    /// Not a version.
     BadVersion = "LK1102", Error;
-    /// Not a duration.
     BadDuration = "LK1103", Error;
-    /// Not an address.
     BadAddress = "LK1104", Error;
     /// A word outside the list.
     BadWord = "LK1105", Error;
@@ -65,13 +55,10 @@ codes! {
     BadPlaceholder = "LK1109", Error;
     /// A text that must say something is empty, or a path is not absolute.
     BadText = "LK1111", Error;
-    /// Not a time of day.
     BadTime = "LK1112", Error;
-    /// A time zone nobody knows.
     UnknownZone = "LK1113", Error;
 
     // The cluster as a whole.
-    /// Two agents with one address.
     DuplicateAddress = "LK1201", Error;
     /// A name that is not in the file.
     UnknownReference = "LK1202", Error;
@@ -81,7 +68,6 @@ codes! {
     EvenVoters = "LK1204", Error;
     /// More than five voters.
     TooManyVoters = "LK1205", Error;
-    /// No such profile.
     UnknownProfile = "LK1206", Error;
     /// The profile asks for a parameter that is not there.
     MissingParameter = "LK1207", Error;
@@ -91,19 +77,18 @@ codes! {
     ParameterType = "LK1209", Error;
     /// A database server without an administrator's login.
     MissingAdmin = "LK1210", Error;
-    /// A door the engine does not have.
+    /// A lockout method that the engine does not have.
     LockoutNotForEngine = "LK1211", Error;
     /// A database's instances do not fit its engine.
     BadInstances = "LK1212", Error;
-    /// A login that would pass through the shut door is shared.
+    /// A login that the lockout would let through is shared.
     SharedLogin = "LK1213", Error;
-    /// A login door, but the product cannot be told a login.
+    /// A lockout by logins, but the temporary login cannot be passed to the product.
     CredentialMissing = "LK1214", Error;
     /// Two members behind one server of a balancer.
     SharedServer = "LK1215", Error;
     /// No member has the role the profile's upgrader must have.
     NoUpgrader = "LK1216", Error;
-    /// A cluster without members.
     NoMembers = "LK1217", Error;
     /// Policies that contradict each other.
     PolicyConflict = "LK1218", Error;
@@ -129,7 +114,6 @@ codes! {
     // Profiles.
     /// A profile names a step nobody knows.
     UnknownStep = "LK1401", Error;
-    /// A profile of another format.
     ProfileFormat = "LK1402", Error;
     /// A run-time placeholder where only texts known beforehand may stand.
     RuntimePlaceholder = "LK1403", Error;
@@ -199,7 +183,6 @@ codes! {
     SchemaLeftOver = "LK2043", Error;
     /// A plan file is not what Lockkeeper wrote (`plan-altered`).
     PlanAltered = "LK2020", Error;
-    /// A plan file of another format.
     PlanFormat = "LK2021", Error;
     /// A plan file that is no plan.
     PlanUnreadable = "LK2022", Error;
@@ -215,7 +198,6 @@ codes! {
     RollbackLimited = "LK2033", Warning;
     /// The upgrade or its rollback has manual steps.
     NeedsPerson = "LK2034", Warning;
-    /// A timings file that holds none, or of another format.
     TimingsUnreadable = "LK2025", Error;
     /// Timings of another profile, version or strategy.
     TimingsOther = "LK2026", Error;
@@ -267,17 +249,17 @@ codes! {
     LawStopBeforeDatabase = "LK2103", Error;
     /// A database is upgraded without a backup that was proven.
     LawBackupBeforeUpgrade = "LK2104", Error;
-    /// A grant is opened before the door is shut.
+    /// A migration attempt begins before the lockout.
     LawLockoutBeforeGrant = "LK2105", Error;
     /// A grant's steps are incomplete or out of order.
     LawGrantWhole = "LK2106", Error;
     /// Not exactly one point of no return for a database.
     LawOneUpgrade = "LK2107", Error;
-    /// A grant's door worked by its own holder.
+    /// The migrating node manages its own lockout.
     LawExecutorNotMigrating = "LK2108", Error;
-    /// Something owed is not given back on the way forward.
+    /// A temporary change is not reverted by the upgrade.
     LawRevertedForward = "LK2109", Error;
-    /// Something owed has no undo.
+    /// A temporary change has no step that reverts it in a rollback.
     LawRevertedOnUndo = "LK2110", Error;
     /// Members may start at the same time, or the first is not the upgrader.
     LawSerialStart = "LK2111", Error;
@@ -289,11 +271,11 @@ codes! {
     LawNoPasswordArgument = "LK2114", Error;
     /// An undo that belongs to a step after the point of no return.
     LawUndoBeforeNoReturn = "LK2115", Error;
-    /// A login door without a way to deliver the login.
+    /// A lockout by logins without a way to deliver the temporary login.
     LawCredentialDelivered = "LK2116", Error;
     /// A shared target has no executor or only one.
     LawTwoExecutors = "LK2117", Error;
-    /// A member starts before the door is open again or its release is switched.
+    /// A member starts before the database is unlocked or its release is switched.
     LawOpenBeforeStart = "LK2118", Error;
     /// A member is left out of a part of the way.
     LawNobodyForgotten = "LK2119", Error;
@@ -311,15 +293,15 @@ codes! {
     LawSettingsHeld = "LK2125", Error;
     /// A first start that stays in service is not replaced by the service, or keeps its login.
     LawStayEnds = "LK2126", Error;
-    /// The way back after the point of no return is not whole.
+    /// The rollback after the point of no return is incomplete.
     LawRestoreWhole = "LK2130", Error;
-    /// The way back after the point of no return has another order.
+    /// The rollback after the point of no return has the wrong order.
     LawRestoreOrder = "LK2131", Error;
     /// A plan restores and goes on by itself without an approval, or without a schema that tells whether it may.
     LawRegrantChecked = "LK2132", Error;
     /// An adopted plan upgrades, backs up or restores.
     LawAdoptedNoUpgrade = "LK2140", Error;
-    /// An adopted plan relies on a schema that is not judged before.
+    /// An adopted plan relies on a schema that is not checked first.
     LawAdoptedChecked = "LK2141", Error;
     /// An adopted plan lets an old release run against the new schema.
     LawAdoptedOldOut = "LK2142", Error;

@@ -24,7 +24,6 @@ const DATABASES: [Databases; 6] = [
     Databases::NeverSeen,
 ];
 
-/// Every combination there is.
 fn all() -> Vec<GuardFacts> {
     let mut all = Vec::new();
     for identity in IDENTITIES {

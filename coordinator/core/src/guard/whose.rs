@@ -45,7 +45,6 @@ pub struct Asked {
     pub without: Millis,
     /// How long there has been none now.
     pub waited: Millis,
-    /// What the peers said.
     pub heard: Heard,
     /// Where this node's address leads.
     pub place: AddressLocation,
@@ -66,7 +65,6 @@ pub enum Whose {
     Nobody,
 }
 
-/// The decision.
 pub fn whose(asked: Asked) -> Whose {
     let silence = match asked.heard {
         Heard::Unknown | Heard::Never => None,

@@ -56,7 +56,6 @@ pub fn names_a_difference(entry: &str) -> bool {
 /// An unclassified property that a copy has in another way.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropertyDifference {
-    /// Which.
     pub property: Property,
     /// Its value in the live database, if it is there.
     pub live: Option<String>,
@@ -82,7 +81,6 @@ impl PropertyDifference {
     }
 }
 
-/// What a comparison found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InventoryVerdict {
     /// The copy is the same database, but for these accepted differences.
@@ -93,7 +91,6 @@ pub enum InventoryVerdict {
     Unclassified(Vec<PropertyDifference>),
 }
 
-/// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inventory {
     /// How often each line is there, by kind.
@@ -103,12 +100,10 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Adds a line of content.
     pub fn add_content(&mut self, kind: &'static str, line: String) {
         *self.content.entry((kind, line)).or_default() += 1;
     }
 
-    /// Adds an unclassified property.
     pub fn add_unclassified(&mut self, kind: &'static str, object: &str, name: &str, value: String) {
         let property = Property { kind, name: name.to_owned(), object: object.to_owned() };
         let values = self.unclassified.entry(property).or_default();
@@ -135,7 +130,6 @@ impl Inventory {
         self
     }
 
-    /// How many lines of content there are.
     pub fn lines(&self) -> usize {
         self.content.values().sum()
     }

@@ -1,5 +1,5 @@
-//! Law: an adopted schema is finished by what the plan rests on, it is judged before anything is changed, and again
-//! after the last old release was stopped, before anything relies on it.
+//! Law: an adopted schema is finished by what the plan rests on, it is checked before anything is changed, and
+//! again after the last old release was stopped, before anything relies on it.
 
 use super::{Case, broken, broken_whole};
 use crate::{
@@ -60,7 +60,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     }
 }
 
-/// Whether every old release is stopped before a judgement.
+/// Whether every old release is stopped before this schema check.
 fn is_late(case: &Case<'_>, check: &Step) -> bool {
     case.forward.of(ActionKind::StopService).all(|stop| case.forward.before(stop, check))
 }

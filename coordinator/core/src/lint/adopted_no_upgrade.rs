@@ -1,5 +1,5 @@
-//! Law: a plan that adopts a finished schema never upgrades it again: no grant, no backup, no restore, no election, and
-//! no point of no return. An ordinary plan judges no schema beforehand.
+//! Law: a plan that adopts a finished schema never upgrades it again: no migration attempt, no backup, no restore, no
+//! election, and no point of no return. An ordinary plan checks no schema beforehand.
 
 use super::{Case, broken, broken_whole};
 use crate::{

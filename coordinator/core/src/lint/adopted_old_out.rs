@@ -1,6 +1,6 @@
 //! Law: an old release never runs against the new schema. Before anything is relied on every one of them is stopped, what
-//! starts afterwards is the new release, staged and switched to; nothing on a way back starts anything. A door that is
-//! shut meanwhile is shut behind the last writer, and opened only when all are switched.
+//! starts afterwards is the new release, staged and switched to; nothing in a rollback starts anything. A lockout, if
+//! there is one, begins after the last writer has stopped, and ends only when all are switched.
 
 use super::{Case, broken, broken_whole};
 use crate::{

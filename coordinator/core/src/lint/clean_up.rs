@@ -1,4 +1,4 @@
-//! Law: who removes what rollouts left does nothing else besides, so that an upgrade never removes its own way back.
+//! Law: a plan that removes what rollouts left does nothing else, so that an upgrade never removes what its own rollback needs.
 
 use super::{Case, broken};
 use crate::{

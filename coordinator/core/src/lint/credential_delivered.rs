@@ -1,4 +1,4 @@
-//! Law: a door that mints a login needs a way to tell it to the upgrade tool.
+//! Law: a lockout that creates a temporary login needs a way to pass it to the upgrade tool.
 
 use super::{Case, broken};
 use crate::{

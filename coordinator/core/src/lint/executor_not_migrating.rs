@@ -1,5 +1,5 @@
-//! Law: the holder of a grant never works its own door: a frozen holder could not shut it. The exception is a database for
-//! which the plan names no other agent at all.
+//! Law: the migrating node never manages its own lockout: a frozen node could not lock itself out. The exception is a
+//! database for which the plan names no other agent at all.
 
 use super::{Case, broken, broken_whole};
 use crate::step::properties::Performer;

@@ -1,5 +1,5 @@
-//! Law: a grant is exactly four steps on one database in this order: the holder makes its credential, another agent
-//! lets it in, it makes its one attempt, another agent takes its way in away.
+//! Law: a migration attempt is exactly four steps on one database, in this order: the migrating node creates its
+//! credential, another agent admits it, it migrates once, and another agent revokes its access.
 
 use super::{Case, broken, broken_whole};
 use crate::{

@@ -75,7 +75,6 @@ impl<'p> Graph<'p> {
         self.steps.iter().filter(|step| step.ends_stay)
     }
 
-    /// Steps of one kind.
     pub(super) fn of(&self, kind: ActionKind) -> impl Iterator<Item = &'p Step> {
         self.kinds.get(&kind).into_iter().flatten().copied()
     }
@@ -84,7 +83,6 @@ impl<'p> Graph<'p> {
         self.members.get(&(kind, member)).map_or(&[], Vec::as_slice)
     }
 
-    /// Steps of one kind on a member's own host.
     pub(super) fn on_member<'g>(
         &'g self,
         kind: ActionKind,
@@ -93,7 +91,6 @@ impl<'p> Graph<'p> {
         self.about(kind, member).iter().copied().filter(|s| matches!(&s.target, Target::Member(_)))
     }
 
-    /// Steps of one kind on a database.
     pub(super) fn on_database(
         &self,
         kind: ActionKind,

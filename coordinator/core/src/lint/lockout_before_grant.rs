@@ -1,5 +1,5 @@
-//! Law: a grant is opened only behind a shut door, the door is shut only after unknown clients were looked for, and it is
-//! opened only after the grant is closed.
+//! Law: a migration attempt begins only during a lockout. The lockout begins only after the check for unknown clients,
+//! and ends only after the attempt is closed.
 
 use super::{Case, broken};
 use crate::{

@@ -55,7 +55,6 @@ pub(crate) struct Case<'p> {
 }
 
 impl<'p> Case<'p> {
-    /// The steps of every way.
     fn every_step(&self) -> impl Iterator<Item = &'p Step> {
         self.plan.every_step()
     }
@@ -154,13 +153,11 @@ pub fn lint(plan: &Plan) -> Report {
     Report::new(faults, String::new())
 }
 
-/// A broken law, at a step.
 fn broken(code: FaultCode, step: &Step, text: impl std::fmt::Display) -> Fault {
     Fault::new(code, format!("step {} ({} {}): {text}", step.id, step.action.kind(), step.target))
         .help("the plan was edited, or this is a bug in Lockkeeper; do not apply it")
 }
 
-/// A broken law, of the plan as a whole.
 fn broken_whole(code: FaultCode, text: impl Into<String>) -> Fault {
     Fault::new(code, text).help("the plan was edited, or this is a bug in Lockkeeper; do not apply it")
 }

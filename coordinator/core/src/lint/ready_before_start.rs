@@ -1,7 +1,6 @@
-//! Law: a member starts only with the right release and an open door: staged, then stopped, then switched, then
-//! started; on the way back no release was switched, and the door is opened
-//! first; in a restore the old release is switched to. What an installer puts in place is a setting whose value is the new
-//! version, and the same holds for it.
+//! Law: a member starts only with the right release and an unlocked database: staged, then stopped, then switched, then
+//! started; in an abort no release was switched, and the database is unlocked first; in a restore the old release is
+//! switched to. What an installer puts in place is a setting whose value is the new version, and the same holds for it.
 
 use super::{Case, broken};
 use crate::{

@@ -1,5 +1,6 @@
-//! Law: the order of a restore. Everybody is out and stopped and proven to be, the door is shut, and only then the set
-//! takes the place of the failed database; only then releases are switched back, and only then doors open.
+//! Law: the order of a restore. All members are drained, stopped and verified to be so, and clients are locked out.
+//! Only then does the backup replace the failed database. Then releases are switched back, and last the databases are
+//! unlocked.
 
 use super::{Case, broken};
 use crate::{

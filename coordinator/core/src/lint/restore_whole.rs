@@ -1,5 +1,6 @@
-//! Law: a plan with a point of no return holds a whole way back behind it: every database from the set that the way
-//! forward proves, every member taken out, stopped, switched back, started at the old version, proven and admitted.
+//! Law: a plan with a point of no return has a complete rollback for the time after it: every database from the
+//! backup that the upgrade verifies, every member taken out, stopped, switched back, started at the old version,
+//! checked and admitted.
 
 use super::{Case, broken, broken_whole};
 use crate::{

@@ -1,5 +1,5 @@
-//! Law: whatever the way forward changes before the point of no return can be given back, and the way back touches
-//! nothing else; behind it the restore gives back. Doors are opened first, then members are started and proven, then they are admitted.
+//! Law: whatever the upgrade changes before the point of no return can be reverted, and an abort changes nothing else; after that point
+//! the restore reverts it. Databases are unlocked first, then members are started and checked, then they are admitted.
 
 use super::{Case, broken};
 use crate::{

@@ -182,7 +182,7 @@ fn forward(case: &Case<'_>, faults: &mut Vec<Fault>) {
     }
 }
 
-/// The way back puts back only who is out, and takes nobody's service without draining it first.
+/// The rollback puts back only members that are out, and stops no service without draining it first.
 fn back(case: &Case<'_>, faults: &mut Vec<Fault>) {
     let graph = &case.undo;
     let changes: BTreeSet<(&ChangeKey, &MemberName)> = case

@@ -1,4 +1,4 @@
-//! Law: no database is proven idle, backed up, shut or upgraded while the application of any member may still run.
+//! Law: no database is verified to be idle, backed up, locked or upgraded while the application of any member may still run.
 
 use super::{Case, broken};
 use crate::{

@@ -19,7 +19,6 @@ pub(super) struct Place {
 /// A piece of a place.
 #[derive(Debug, Clone, Copy)]
 enum Part {
-    /// An index of a list.
     Index(usize),
     /// A key: where it begins in the names. It ends where the next key begins.
     Key(usize),

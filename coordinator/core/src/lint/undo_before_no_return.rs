@@ -1,4 +1,4 @@
-//! Law: the way back holds only what undoes steps before the point of no return; past it there is none.
+//! Law: an abort only undoes steps before the point of no return; past that point there is no abort.
 
 use super::{Case, broken};
 use crate::{

@@ -41,11 +41,8 @@ impl StagingQuery {
 /// Asks the migrating node for files that its migration has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackQuery {
-    /// The migration's rollout.
     pub rollout: crate::ids::RolloutId,
-    /// Its step.
     pub step: crate::ids::StepId,
-    /// Its attempt.
     pub attempt: u32,
     /// Which of the disks that it has written to.
     pub part: usize,

@@ -34,10 +34,8 @@ pub struct ForeignLocks {
     pub unread: Vec<String>,
 }
 
-/// One lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForeignLock {
-    /// Whose kind of lock it is.
     pub tool: Tool,
     /// What it is, such as `table public.databasechangeloglock, row 1`.
     pub lock: String,
@@ -46,7 +44,7 @@ pub struct ForeignLock {
     pub held_by: String,
     /// Since when, as the lock itself says; empty: it does not. Not every tool writes UTC.
     pub since: String,
-    /// Whether the holder lives.
+    /// Whether the lock's owner is alive.
     pub life: Life,
     /// What says so.
     pub proof: String,
@@ -79,28 +77,23 @@ impl fmt::Display for Writer {
     }
 }
 
-/// Whose lock it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tool {
     /// Alfresco's marker table.
     Alfresco,
-    /// Liquibase's lock table.
     Liquibase,
     /// Flyway's history and its advisory lock.
     Flyway,
     /// The `dirty` flag of golang-migrate and its advisory lock.
     GolangMigrate,
-    /// The advisory lock of Prisma Migrate.
     Prisma,
-    /// The advisory lock of Rails' migrations.
     Rails,
     /// An advisory lock nobody here knows: a migration's, or part of the application's daily work.
     Advisory,
 }
 
 impl Tool {
-    /// The word in views.
     pub const fn word(self) -> &'static str {
         match self {
             Tool::Alfresco => "alfresco",
@@ -114,7 +107,7 @@ impl Tool {
     }
 }
 
-/// Whether a holder lives.
+/// Whether the owner of a lock is alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Life {
@@ -127,7 +120,6 @@ pub enum Life {
 }
 
 impl Life {
-    /// The word in views.
     pub const fn word(self) -> &'static str {
         match self {
             Life::Alive => "alive",

@@ -25,13 +25,11 @@ pub struct ExpectedService {
 pub struct HealthQuery {
     /// What should run.
     pub expected: ExpectedService,
-    /// What must pass.
     pub probes: Vec<Probe>,
     /// The databases, whose paths commands may name.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
 }
 
-/// The result of a health check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HealthState {
@@ -39,7 +37,6 @@ pub enum HealthState {
     Healthy,
     /// It runs and does not pass them, or is another release.
     Failing,
-    /// It does not run.
     Stopped,
     /// Nothing could tell.
     #[default]
@@ -48,7 +45,6 @@ pub enum HealthState {
 }
 
 impl HealthState {
-    /// The word in views.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Healthy => "healthy",
@@ -64,10 +60,8 @@ impl HealthState {
     }
 }
 
-/// One observation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// What was found.
     pub state: HealthState,
     /// The reason, unless it is healthy.
     pub text: String,

@@ -6,11 +6,8 @@ use serde::{Deserialize, Serialize};
 /// Which output is wanted. Numbers only, so it cannot name another file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutputQuery {
-    /// Of which rollout.
     pub rollout: RolloutId,
-    /// Of which step.
     pub step: StepId,
-    /// Of which attempt.
     pub attempt: Attempt,
     /// From which byte on.
     pub offset: u64,

@@ -6,13 +6,11 @@ use std::collections::BTreeSet;
 /// The address and port from which a client is connected to a database server.
 pub type ClientSocket = (String, u16);
 
-/// One observation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Overlooked {
     /// An active unit that an upgrade does not stop.
     Unit {
-        /// Its name.
         unit: String,
         /// Its connections to the database server. Without any, it is listed because it runs from the application's installation.
         sockets: BTreeSet<ClientSocket>,

@@ -34,12 +34,10 @@ pub struct Standby {
 }
 
 impl Standby {
-    /// Every name that it goes by.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.name).chain(&self.aliases)
     }
 
-    /// Whether `name` is one of them.
     pub fn is_called(&self, name: &str) -> bool {
         self.names().any(|own| own == name)
     }
@@ -51,7 +49,6 @@ pub struct Fence {
     /// The token of the last lockout, restore or unlock.
     #[serde(rename = "door")]
     pub lockout: Option<Token>,
-    /// Whether clients are locked out.
     pub locked: bool,
     /// The last migration attempt.
     pub attempt: Option<Token>,

@@ -81,9 +81,8 @@ impl fmt::Display for Responses {
 /// Asks for the responses of one server since its admission.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ResponsesQuery {
-    /// How the balancer is reached.
     pub spec: BalancerSpec,
-    /// The server's name there.
+    /// The server's name in the balancer.
     pub server: String,
     /// Where counting begins, as the balancer's adapter has written it.
     pub cursor: String,

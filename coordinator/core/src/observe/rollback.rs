@@ -27,7 +27,6 @@ pub struct RollbackQuery {
     pub outputs: BTreeMap<String, String>,
 }
 
-/// The host's answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackFacts {
     /// What would stop the rollback with users out.

@@ -5,7 +5,6 @@ use crate::ids::{ClusterId, Token};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The servers of one database.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerFacts {
     /// Primary and standbys; none where the engine does not tell.

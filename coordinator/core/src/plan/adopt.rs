@@ -1,8 +1,9 @@
 //! Adoption: a plan for a cluster that somebody began to upgrade by hand.
 //!
-//! The database is there already, so there is no grant, no backup and no way back by a set: the point of no return lies
-//! behind us. Members at the new version are proven and admitted. Those at the old one do not fit the schema: they are
-//! taken out and stopped before anything else is relied on, and no way of this plan ever starts the old release.
+//! The database is there already, so there is no migration attempt, no backup and no restore: the point of no return
+//! lies behind us. Members at the new version are checked and admitted. Those at the old one do not fit the schema:
+//! they are taken out and stopped before anything else is relied on, and neither this plan nor its rollback ever starts
+//! the old release.
 //!
 //! A schema that is not finished is not adopted: nobody here knows how far its upgrade came.
 
@@ -35,15 +36,13 @@ pub struct Adoption {
 /// Which members a stage is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum For {
-    /// All members, or the databases.
     All,
-    /// Those that have the new version already.
+    /// Members that have the new version already.
     New,
     /// Those that still have the old one.
     Old,
 }
 
-/// Members at the target version.
 pub(super) fn new_members(input: &PlanInput<'_>) -> BTreeSet<MemberName> {
     let has = |m: &&MemberName| {
         input.observed.members.get(*m).and_then(|seen| seen.version.as_ref()) == Some(input.to)
@@ -51,7 +50,7 @@ pub(super) fn new_members(input: &PlanInput<'_>) -> BTreeSet<MemberName> {
     input.cluster.members.keys().filter(has).cloned().collect()
 }
 
-/// Servers that were found out of their balancers. They are not ours: nothing of them is owed or undone.
+/// Servers that were found out of their balancers. The rollout did not take them out, so it records and reverts nothing for them.
 pub(super) fn found_out(input: &PlanInput<'_>) -> Servers {
     if input.adopt { servers_out(input) } else { Servers::new() }
 }
@@ -200,7 +199,7 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
     let new = new_members(input);
     let some_old = new.len() < input.cluster.members.len();
     let has_database = !input.cluster.databases.is_empty();
-    // Who fits the schema is served meanwhile: a shut door would put them out. Where nobody is, it costs nothing.
+    // Members that fit the schema serve meanwhile, and a lockout would cut them off. If there are none, it costs nothing.
     let locks_out = new.is_empty();
     let check_stage = |name: &str| {
         (
@@ -251,7 +250,7 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
         let mut wait = stage.wait;
         if !reopened && has(ActionKind::StartService) {
             reopened = true;
-            // Nobody starts in front of a shut door, whatever the profile's stages wait for.
+            // No member starts during the lockout, whatever the profile's stages wait for.
             wait = Wait::All;
             all.push((For::All, Stage::new("reopen", Wait::All, of(input, ActionKind::Unlock))));
         }
@@ -261,8 +260,8 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
     all
 }
 
-/// The way back: a door that was shut is opened. The old release does not fit the schema and stays stopped; that is owed
-/// until a person answers for it.
+/// The rollback: a locked database is unlocked. The old release does not fit the schema and stays stopped; that change
+/// stays open until a person accepts it.
 pub(super) fn undo(input: &PlanInput<'_>) -> Vec<Stage> {
     let opens = |stage: &&Stage| stage.steps.iter().any(|s| s.kind == ActionKind::Unlock);
     let only = |stage: &Stage| {
@@ -304,7 +303,7 @@ fn wants_answer(step: &StepTemplate) -> bool {
     step.kind == ActionKind::Prove && probes.any(|probe| asks(&probe.what))
 }
 
-/// A step that no way back of an adoption undoes.
+/// A step that no rollback of an adoption undoes.
 fn one_way(step: &StepTemplate) -> StepTemplate {
     let undo = match step.kind {
         ActionKind::StageRelease => step.undo.clone(),

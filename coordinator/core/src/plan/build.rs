@@ -36,7 +36,7 @@ pub(super) struct Build<'a> {
 }
 
 impl<'a> Build<'a> {
-    /// `version` is the one the steps are about: the new one on the way forward, the old one on the way back.
+    /// `version` is the one the steps are about: the new one in the upgrade, the old one in a rollback.
     pub(super) fn new(
         input: &'a PlanInput<'a>,
         from: &'a Version,

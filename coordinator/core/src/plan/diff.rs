@@ -12,10 +12,8 @@ use std::{
     fmt,
 };
 
-/// One difference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PlanDifference {
-    /// Of what.
     pub what: String,
     /// In the first plan, or in the plan; empty if it is not there.
     pub was: String,

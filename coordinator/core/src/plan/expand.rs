@@ -34,7 +34,6 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The steps of a plan.
 pub(super) struct Ways {
     pub(super) steps: Vec<Step>,
     pub(super) undo: Vec<Step>,
@@ -161,7 +160,7 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    /// An adoption's ways: forward, and back to an open door. Past it there is nothing to restore.
+    /// An adoption's steps: forward, and an abort that unlocks the database. There is nothing to restore.
     fn adopted(&mut self) {
         let new = adopt::new_members(self.input);
         let old: BTreeSet<MemberName> =
@@ -314,7 +313,7 @@ impl<'a> Expansion<'a> {
             );
             let target = Target::Member(member.clone());
             let mut made = Made::new(Action::Prove(prove), target, Who::Member(member.clone()), limits);
-            // On the way back a step is taken only while its key is owed; the start's proof goes with the start.
+            // In an abort a step runs only while its change is unreverted; the health check goes with the start.
             let with_start =
                 frame.way == Direction::Undo && kind == ActionKind::StartService && !self.rolls_back(frame);
             made.settles = service.filter(|_| with_start);
@@ -442,12 +441,9 @@ impl<'a> Expansion<'a> {
     }
 }
 
-/// Why an action could not be made.
 #[derive(Debug)]
 pub(super) enum Problem {
-    /// A text could not be filled in.
     Unfilled(Unfilled),
-    /// Something else.
     Fault(Box<Fault>),
 }
 

@@ -1,5 +1,5 @@
 //! Whether every text of a profile can be filled in from a cluster file: the planner's expansion with versions made
-//! up, so that `cluster check` tells today what `plan` would complain about at night.
+//! up, so that `cluster check` tells today what `plan` would complain about at the time of the upgrade.
 
 use super::{
     Observed, ObservedDatabase, ObservedMember, PlanInput, Step, Strategy,

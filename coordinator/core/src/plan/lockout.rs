@@ -35,7 +35,6 @@ pub struct LockoutGaps {
 }
 
 impl LockoutGaps {
-    /// Those of a plan.
     pub fn of(plan: &Plan) -> Self {
         let ids = |kind| {
             plan.steps.iter().filter(move |step| step.action.kind() == kind).map(|step: &Step| step.id)

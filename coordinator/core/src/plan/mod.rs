@@ -82,13 +82,9 @@ pub struct Plan {
     pub hash: PlanHash,
     /// The plan this one amends.
     pub parent: Option<PlanHash>,
-    /// The cluster's name, for people.
     pub cluster: ClusterName,
-    /// How members pass.
     pub strategy: Strategy,
-    /// Version the members have now.
     pub from: Version,
-    /// Version they shall have.
     pub to: Version,
     /// What is taken over from whoever began by hand; none for a cluster that is whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,11 +99,10 @@ pub struct Plan {
     pub targets: Targets,
     /// What was decided beforehand.
     pub policy: PlanPolicy,
-    /// The way forward.
     pub steps: Vec<Step>,
-    /// The way back before the point of no return: a step is taken only while its `settles` is owed.
+    /// The rollback before the point of no return: a step runs only while its `settles` is unreverted.
     pub undo: Vec<Step>,
-    /// The way back after the point of no return: every step is taken, in this order. Empty when nothing of the plan
+    /// The rollback after the point of no return: every step is taken, in this order. Empty when nothing of the plan
     /// is irreversible.
     pub restore: Vec<Step>,
 }
@@ -118,7 +113,7 @@ impl Plan {
         self.steps.iter().rfind(|step| step.stage == Step::AHEAD).map(|step| step.id)
     }
 
-    /// Every step: the way forward, the way back, the restore; in the order of their numbers.
+    /// Every step: the upgrade, the abort, the restore; in the order of their numbers.
     pub fn every_step(&self) -> impl Iterator<Item = &Step> {
         self.steps.iter().chain(&self.undo).chain(&self.restore)
     }
@@ -236,7 +231,6 @@ impl Plan {
         }
     }
 
-    /// The steps of one way.
     pub fn way(&self, way: Direction) -> &[Step] {
         match way {
             Direction::Forward => &self.steps,
@@ -257,7 +251,6 @@ pub enum Strategy {
 }
 
 impl Strategy {
-    /// Every strategy.
     pub const ALL: [Strategy; 2] = [Strategy::Offline, Strategy::Rolling];
 
     /// The word used on the command line and in plans.
@@ -304,22 +297,19 @@ impl Strategy {
 /// What the approval rests on: identities and contents, never health or counters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundFacts {
-    /// The group.
     pub cluster_id: ClusterId,
     /// Version of the cluster file in the log.
     pub cluster_version: u64,
     /// BLAKE3 of the cluster file.
     pub cluster_digest: String,
-    /// The profile.
     pub profile: ProfileName,
     /// BLAKE3 of the profile.
     pub profile_digest: String,
     /// Members, their identities and source versions.
     pub members: BTreeMap<MemberName, BoundMember>,
-    /// Databases and their identities.
     pub databases: BTreeMap<DatabaseName, BoundDatabase>,
     /// Members' servers that an adoption found out of their balancers, with the state they were found in. Somebody else
-    /// took them out, so they are neither owed nor put back on the way back.
+    /// took them out, so they are no temporary change, and a rollback does not put them back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub out: observed::Servers,
     /// The same for a plan that holds requests: these cannot serve while the others are drained.
@@ -336,32 +326,26 @@ pub struct BoundFacts {
     pub accounts: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// A member as it was observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundMember {
     /// Its certificate's incarnation.
     pub incarnation: Incarnation,
-    /// The application's version.
     pub version: Version,
     /// Tree hash of the staged new release; empty if it is staged by the plan.
     pub release: String,
 }
 
-/// A database as it was observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundDatabase {
     /// What the engine says it is (system identifier and database oid, or the file's application id).
     pub identity: String,
-    /// The schema's version.
     pub schema: String,
 }
 
 /// Connections by name, so that actions stay small.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Targets {
-    /// Balancers.
     pub balancers: BTreeMap<BalancerName, BalancerSpec>,
-    /// Databases.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
     /// Agents' addresses and application hosts by member.
     pub members: BTreeMap<MemberName, String>,
@@ -382,13 +366,11 @@ impl Targets {
 /// What the cluster file decided for this rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanPolicy {
-    /// What happens when the upgrader is lost.
     pub on_upgrader_loss: OnUpgraderLoss,
     /// A member not heard of for this long counts as lost.
     pub lost_after: Millis,
     /// Failures tolerated, absolute.
     pub max_failures: u32,
-    /// Approvals needed.
     pub approvals: u32,
     /// Approver and operator must differ.
     pub four_eyes: bool,
@@ -404,7 +386,6 @@ pub struct PlanPolicy {
     /// How long processes of the replaced release may go on after a switch, before they are ended; none: they never are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_old_processes: Option<Millis>,
-    /// What happens when the upgrade fails.
     #[serde(default, skip_serializing_if = "OnFailure::is_halt")]
     pub on_failure: OnFailure,
     /// An outage that lasts longer counts as a failure.

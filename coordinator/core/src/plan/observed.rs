@@ -14,21 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Everything a plan depends on; the same input gives the same plan.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanInput<'a> {
-    /// The group.
     pub cluster_id: &'a ClusterId,
-    /// The cluster file.
     pub cluster: &'a ClusterSpec,
     /// Its version in the log.
     pub cluster_version: u64,
     /// BLAKE3 of its text.
     pub cluster_digest: &'a Digest,
-    /// The profile it names.
     pub profile: &'a Profile,
-    /// What was seen.
     pub observed: &'a Observed,
-    /// How members shall pass.
     pub strategy: Strategy,
-    /// The wished version.
     pub to: &'a Version,
     /// The plan this one amends.
     pub parent: Option<&'a PlanHash>,
@@ -46,14 +40,12 @@ pub type Servers = BTreeMap<BalancerName, BTreeMap<MemberName, String>>;
 /// The word of a server that takes traffic.
 pub const SERVES: &str = "ready";
 
-/// What was seen of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observed {
     /// When, by the planning node's clock.
     pub at: LogTime,
     /// Members and witnesses.
     pub members: BTreeMap<MemberName, ObservedMember>,
-    /// Databases.
     pub databases: BTreeMap<DatabaseName, ObservedDatabase>,
     /// What the balancers that could be asked say of each member's server: `ready`, or a word for being out.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -88,13 +80,11 @@ pub struct Observed {
 /// A version that a rollout left the members at, with the schemas it was proven with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proven {
-    /// The version.
     pub version: Version,
     /// What each database read; empty if that is unknown.
     pub schemas: BTreeMap<DatabaseName, String>,
 }
 
-/// What was seen of a member or witness.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedMember {
     /// Its certificate's incarnation.
@@ -109,12 +99,10 @@ pub struct ObservedMember {
     pub release: Option<Digest>,
 }
 
-/// What was seen of a database.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedDatabase {
     /// What the engine says it is.
     pub identity: String,
-    /// The schema's version.
     pub schema: String,
 }
 

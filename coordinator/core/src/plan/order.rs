@@ -9,16 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Something that passes through stages step by step.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lane {
-    /// A member.
     Member(MemberName),
-    /// A database.
     Database(DatabaseName),
 }
 
 /// What a step waits for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Before {
-    /// These steps.
     pub(super) steps: Vec<StepId>,
     /// Every step of this way up to this one. A barrier in front of a thousand lanes is one number a lane, not a
     /// thousand, so that a plan grows with its steps and not with their square.
@@ -50,7 +47,6 @@ impl Order {
         *self = Self { last: self.last, ..Self::default() };
     }
 
-    /// Begins a stage.
     pub(super) fn begin(&mut self, wait: Wait) {
         if wait == Wait::All {
             // One step that everything before leads to is an edge people can read.
@@ -75,7 +71,6 @@ impl Order {
         self.lane = Some(lane);
     }
 
-    /// Ends a stage.
     pub(super) fn end(&mut self) {
         self.keep();
     }

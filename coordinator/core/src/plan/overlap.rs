@@ -9,7 +9,7 @@ impl Plan {
     /// The earlier step beside which this one may run.
     ///
     /// - Staging waits for the first member only to compare digests. A trial's digest serves as well.
-    /// - A switch waits for the migration only because an abort needs the old release. Once the migration has begun, the way back is
+    /// - A switch waits for the migration only because an abort needs the old release. Once the migration has begun, the rollback is
     ///   the restore, which switches back. This is used where the migrating member installs the release first, which can take minutes.
     pub(crate) fn runs_beside(&self, step: &Step) -> Option<&Step> {
         // Ids are dense from 1.

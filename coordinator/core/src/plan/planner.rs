@@ -131,7 +131,7 @@ fn left(input: &PlanInput<'_>) -> ClusterSpec {
     left
 }
 
-/// The way forward and the ways back.
+/// The steps of the upgrade and of its rollbacks.
 fn ways(input: &PlanInput<'_>, from: &Version, may: &safety::WhoMay) -> Result<Ways, Report> {
     let mut expansion = Expansion::new(input, from, &may.upgraders);
     expansion.every_way();
@@ -154,8 +154,8 @@ fn ways(input: &PlanInput<'_>, from: &Version, may: &safety::WhoMay) -> Result<W
     Ok(ways)
 }
 
-/// An upgrade is judged by the schema's version, so an answer without one is found by day. Where a rollout goes on by an amended
-/// plan, what its database read before is as it is.
+/// The schema's version determines the result of an upgrade, so an empty answer is refused beforehand. Where a rollout goes on
+/// by an amended plan, what its database read before is as it is.
 fn has_version(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
     let reads_nothing = |database: &DatabaseName| {
         input.observed.databases.get(database).is_some_and(|seen| seen.schema.trim().is_empty())

@@ -83,8 +83,8 @@ pub(super) fn units_active(scope: &TemplateScope<'_>) -> Result<Vec<Probe>, Unfi
     Ok(scope.units()?.into_iter().map(active).collect())
 }
 
-/// What passes when a member's application is ready, outside of any plan, while `version` is installed: what the way back asks of it.
-/// Logs are left out, because only a start says from where on they count, and so are databases, which are looked at anyway.
+/// What passes when a member's application is ready, outside of any plan, while `version` is installed: what a rollback asks of it.
+/// Logs are left out, because only a start says from where on they count, and so are databases, which are checked anyway.
 pub fn ready_of(
     profile: &Profile,
     cluster: &ClusterSpec,

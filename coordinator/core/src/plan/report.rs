@@ -1,4 +1,4 @@
-//! What a plan says to people: what will happen, what cannot be undone, how long, what will be owed.
+//! What a plan says to people: what will happen, what cannot be undone, how long, which temporary changes it makes.
 //!
 //! Made from the plan alone, so that `plan show` of a file says what `plan` said; only warnings and voters come from
 //! the planner's facts.
@@ -26,19 +26,14 @@ pub use hold::{ClientWait, HoldForecast};
 pub use text::Glyphs;
 pub(crate) use text::utc;
 
-/// A plan for people.
 #[must_use = "a report that nobody reads helps nobody"]
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PlanReport {
-    /// The plan.
     pub plan: PlanHash,
     /// The plan it amends.
     pub parent: Option<PlanHash>,
-    /// The cluster's name.
     pub cluster: ClusterName,
-    /// Version the members have now.
     pub from: Version,
-    /// Version they shall have.
     pub to: Version,
     /// What is taken over from whoever began by hand.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -51,11 +46,8 @@ pub struct PlanReport {
     pub reboot: bool,
     /// Vendor-supported jumps.
     pub hops: usize,
-    /// How members pass.
     pub strategy: Strategy,
-    /// The profile.
     pub profile: ProfileName,
-    /// Its digest.
     pub profile_digest: String,
     /// When the facts were observed.
     pub observed: LogTime,
@@ -63,11 +55,10 @@ pub struct PlanReport {
     pub members: usize,
     /// The way forward, some steps a line.
     pub lines: Vec<ReportLine>,
-    /// The way back before the point of no return.
+    /// The rollback before the point of no return.
     pub undo: Vec<ReportLine>,
-    /// The way back after it.
+    /// The rollback after it.
     pub restore: Vec<ReportLine>,
-    /// How long.
     pub forecast: Forecast,
     /// What that means for users of balancers that hold requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -84,7 +75,7 @@ pub struct PlanReport {
     pub serial: Vec<String>,
     /// `rolling`: how many stay in each balancer.
     pub floor: Vec<String>,
-    /// How each database is shut.
+    /// How clients are locked out of each database.
     #[serde(rename = "door")]
     pub lockout: Vec<String>,
     /// What is lost with whom.
@@ -128,9 +119,7 @@ pub struct PlanReport {
 pub struct ReportLine {
     /// What lies between this line and the one before.
     pub before: Option<Ruler>,
-    /// Its steps.
     pub steps: Vec<StepId>,
-    /// Where.
     pub place: String,
     /// What; of a serial run with work by hand each step on a line of its own.
     pub what: String,

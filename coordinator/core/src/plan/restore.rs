@@ -1,9 +1,9 @@
-//! The stages of the restore: the way back after the point of no return.
+//! The stages of the restore: the rollback after the point of no return.
 //!
-//! Its order is fixed and no profile can change it: everybody is taken out and stopped, nobody is proven to write, the
-//! door is shut, and only then the restored database takes the place of the failed one. What follows is the profile's
-//! own `[[undo]]`: the door opens, the old release is started, proven and admitted. Its `[[restore]]` stands before the
-//! set: tools of the new release know the schema that it brought.
+//! Its order is fixed and no profile can change it: everybody is taken out and stopped, it is verified that nobody
+//! writes, clients are locked out, and only then the restored database takes the place of the failed one. What follows
+//! is the profile's own `[[undo]]`: the database is unlocked, the old release is started, checked and admitted. Its
+//! `[[restore]]` runs before the backup is restored: tools of the new release know the schema that it brought.
 
 use super::{
     Plan,
@@ -51,8 +51,8 @@ pub(super) fn stages(profile: &Profile) -> Vec<Stage> {
 }
 
 impl Plan {
-    /// Of the restore the steps that put one database's set back, in their order: without the door's opening, which comes
-    /// after them, they can be taken between two grants.
+    /// The steps that restore one database's backup, in their order. They leave out the unlock that follows them, so they
+    /// can run between two migration attempts.
     pub fn set_back(&self, database: &DatabaseName) -> impl Iterator<Item = &Step> {
         let belongs = |kind: ActionKind| {
             matches!(kind, ActionKind::ProveNoWriters | ActionKind::LockOut | ActionKind::RestoreDatabase)

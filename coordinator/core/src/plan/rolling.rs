@@ -16,7 +16,6 @@ use crate::{
     version::Version,
 };
 
-/// The stages of the way forward.
 pub(super) fn forward(input: &PlanInput<'_>, from: &Version) -> Vec<Stage> {
     let restart = from == input.to;
     let steps = on_members(&input.profile.stages);
@@ -29,7 +28,7 @@ pub(super) fn forward(input: &PlanInput<'_>, from: &Version) -> Vec<Stage> {
     [made("stage", false, stage), made("one by one", true, pass)].into_iter().flatten().collect()
 }
 
-/// The way back: the member that is under way is put back as it was. It may be in again by the time of its turn, so with
+/// The rollback: the member that is under way is put back as it was. It may be in again by the time of its turn, so with
 /// another release it is drained first.
 pub(super) fn back(input: &PlanInput<'_>, from: &Version) -> Vec<Stage> {
     let out = [ActionKind::Drain, ActionKind::StopService, ActionKind::SwitchRelease];

@@ -26,7 +26,6 @@ pub(super) struct WhoMay {
     pub(super) upgraders: BTreeMap<DatabaseName, Vec<MemberName>>,
     /// Candidates of each shared target's executor, in order.
     pub(super) executors: Vec<(SharedTarget, Vec<MemberName>)>,
-    /// Warnings.
     pub(super) warnings: Vec<Fault>,
 }
 
@@ -208,7 +207,7 @@ fn sole_agent(input: &PlanInput<'_>, database: &DatabaseName) -> Option<MemberNa
     (named.len() == 1 && named == input.profile.migrating(input.cluster, database)).then(|| named.pop())?
 }
 
-/// Who may be elected: eligible by the profile, able, and not the only one who could work the door while another could migrate.
+/// Who may be elected: eligible by the profile, able, and not the only one who could manage the lockout while another could migrate.
 fn upgraders(
     input: &PlanInput<'_>,
     executors: &[(SharedTarget, Vec<MemberName>)],

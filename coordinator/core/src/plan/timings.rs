@@ -23,19 +23,14 @@ pub struct Timings {
     pub timings: u32,
     /// The group that was measured.
     pub cluster_id: ClusterId,
-    /// Its cluster's name, for people.
     pub cluster: ClusterName,
     /// The plan it carried out.
     pub plan: PlanHash,
-    /// The profile.
     pub profile: ProfileName,
     /// BLAKE3 of the profile.
     pub profile_digest: String,
-    /// How members passed.
     pub strategy: Strategy,
-    /// Version the members had before.
     pub from: Version,
-    /// Version they had after it.
     pub to: Version,
     /// Every kind of step once.
     pub steps: Vec<Measured>,
@@ -45,7 +40,6 @@ pub struct Timings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Measured {
-    /// Which.
     pub step: Slot,
     /// From its assignment to its committed outcome; of several members the slowest.
     pub took: Millis,
@@ -55,9 +49,7 @@ pub struct Measured {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slot {
-    /// The profile's stage.
     pub stage: String,
-    /// What is done.
     pub action: ActionKind,
     /// To what kind of target.
     pub on: TargetRole,
@@ -65,11 +57,9 @@ pub struct Slot {
     pub nth: u32,
 }
 
-/// What a target is to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TargetRole {
-    /// A member's own host.
     Member,
     /// A member's server in a balancer.
     Balancer,
@@ -114,7 +104,6 @@ impl Timings {
         }
     }
 
-    /// The text of the file.
     pub fn text(&self) -> String {
         hash::text(self)
     }
@@ -171,7 +160,6 @@ impl Timings {
     }
 }
 
-/// Reads a timings file.
 pub fn read_timings(file: &str, text: &str) -> Result<Timings, Report> {
     let fault = |found: String| {
         let fault = Fault::new(FaultCode::TimingsUnreadable, format!("{file} holds no timings"));

@@ -14,7 +14,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long something may stay owed before it is told: longer than the outage of any usual rollout.
+/// How long a temporary change may stay unreverted before it is reported: longer than the outage of any usual rollout.
 const CHANGE_OLD_MS: u64 = 3_600_000;
 
 /// Who was not told so long ago knows it by now.
@@ -49,7 +49,6 @@ pub struct DoctorView {
     pub unseen: Vec<String>,
 }
 
-/// The diagnosis.
 pub fn diagnose(seen: DoctorFacts<'_>) -> DoctorView {
     let (mut findings, mut unseen) = (Vec::new(), Vec::new());
     group(&seen, &mut findings, &mut unseen);
@@ -189,7 +188,7 @@ fn group(seen: &DoctorFacts<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<S
     }
 }
 
-/// A rollout that a person must look after, and what stays owed for long.
+/// A rollout that a person must look after, and temporary changes that stay unreverted for long.
 fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
     let subject = format!("rollout {}", rollout.id);
     let remedy = "lockkeeper status --why";

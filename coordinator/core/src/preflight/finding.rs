@@ -3,12 +3,9 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One thing that was looked at.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// What was looked at.
     pub subject: String,
-    /// How it stands.
     pub verdict: FindingVerdict,
     /// What was seen, or why it could not be.
     pub text: String,
@@ -20,13 +17,12 @@ pub struct Finding {
     pub remedy: String,
 }
 
-/// How a thing stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingVerdict {
     /// As it should be.
     Good,
-    /// To be known before the night.
+    /// Should be known before the upgrade.
     Warning,
     /// A rollout would not start.
     Blocked,
@@ -86,7 +82,6 @@ impl Finding {
         Self { subject: subject.into(), verdict, text: text.into(), code, remedy }
     }
 
-    /// A check that passed.
     pub fn passed(subject: impl Into<String>, text: impl Into<String>) -> Self {
         Self::new(subject, FindingVerdict::Good, "", text, "")
     }

@@ -19,7 +19,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// Refuses to upgrade a database in which another tool left its lock: the migration would wait for it, with users out, and give
-/// up. One whose holder may live can end by itself.
+/// up. One whose owner may be alive can end by itself.
 pub fn refuse(looks: &Looks, plan: &Plan) -> Result<(), Report> {
     let faults: Vec<Fault> = locks(looks, plan).filter_map(|(name, lock)| lock.fault(name)).collect();
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }

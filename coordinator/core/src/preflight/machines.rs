@@ -1,4 +1,4 @@
-//! The machines: what their identity proves, their clocks, their room, and doors that people left open.
+//! The machines: their identity, clocks and disk space, and boot guards that people left open.
 
 use super::{Finding, FindingVerdict, Looks, code, doctor::DoctorFacts};
 use crate::{

@@ -38,7 +38,6 @@ struct Earlier<'a> {
 }
 
 impl Needs {
-    /// Of a plan.
     pub fn of(plan: &Plan, spec: &ClusterSpec) -> Self {
         Self::of_ways([&plan.steps, &plan.undo, &plan.restore], spec, |step| plan::hosts(plan, step))
     }

@@ -17,15 +17,11 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "trial", rename_all = "kebab-case")]
 pub enum TrialNeed {
     /// This upgrade cannot be tried.
-    Impossible {
-        /// Why.
-        reasons: Vec<String>,
-    },
+    Impossible { reasons: Vec<String> },
     /// A recent trial has passed.
     Passed,
     /// None has.

@@ -11,7 +11,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Format of the file.
 pub(super) const FORMAT: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -34,18 +33,15 @@ struct Stored {
     audit: Option<AuditHead>,
 }
 
-/// Why a file is not a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("LK3616: line {line}: {reason}")]
 pub struct RecordFault {
     /// The line, from 1.
     pub line: usize,
-    /// What is wrong.
     pub reason: String,
 }
 
 impl RecordFault {
-    /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         "LK3616"
     }

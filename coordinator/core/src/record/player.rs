@@ -21,44 +21,31 @@ pub struct Played {
 /// The first place where playing gives something else than the script says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayDifference {
-    /// Entries are not in order.
     #[error("LK3611: entry {found} comes after entry {before}: the record is out of order")]
-    Order {
-        /// The entry before.
-        before: LogIndex,
-        /// The entry.
-        found: LogIndex,
-    },
+    Order { before: LogIndex, found: LogIndex },
     /// The audit the node wrote at the time differs.
     #[error(
         "LK3612: replaying entry {index} ({what}) gives a different result: audit {found}, recorded {expected}"
     )]
     Audit {
-        /// Where.
         index: LogIndex,
-        /// Kind of command.
         what: String,
         /// In the record.
         expected: String,
         /// Now.
         found: String,
     },
-    /// The state differs.
     #[error("LK3613: after entry {index} ({what}) the state differs: digest {found}, recorded {expected}")]
     State {
-        /// Where.
         index: LogIndex,
-        /// Kind of command.
         what: String,
         /// In the record.
         expected: Digest,
         /// Now.
         found: Digest,
     },
-    /// The leader decides otherwise.
     #[error("LK3614: after entry {after} the leader decides differently: {found}, recorded {expected}")]
     Decision {
-        /// After which entry.
         after: LogIndex,
         /// In the record.
         expected: String,
@@ -70,7 +57,6 @@ pub enum ReplayDifference {
         "LK3615: the node's final state, at entry {index}, does not match its log: digest {expected}, replayed {found}"
     )]
     Live {
-        /// Where.
         index: LogIndex,
         /// What the node held.
         expected: Digest,
@@ -80,7 +66,6 @@ pub enum ReplayDifference {
 }
 
 impl ReplayDifference {
-    /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
             ReplayDifference::Order { .. } => "LK3611",
@@ -101,12 +86,10 @@ pub struct Player {
 }
 
 impl Player {
-    /// Begins with this state.
     pub fn new(base: State) -> Self {
         Self { state: base, played: Played::default(), digester: Digester::default() }
     }
 
-    /// The state now.
     pub fn state(&self) -> &State {
         &self.state
     }

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 /// A script: where it begins, and what happened then.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Script {
-    /// Where it comes from.
     pub head: Head,
     /// The state it begins with; the empty one, or that of a snapshot.
     pub base: State,
@@ -22,7 +21,6 @@ pub struct Script {
     pub decisions: Vec<Decision>,
 }
 
-/// Where a script comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Head {
@@ -45,7 +43,6 @@ pub struct Head {
 /// The node a script is assembled from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScriptSource {
-    /// Its build.
     pub build: String,
     /// Agent or directory.
     pub name: String,
@@ -100,9 +97,7 @@ fn group_of(base: &State, entries: &[ScriptEntry]) -> ClusterId {
 /// One command of the log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScriptEntry {
-    /// Its log index.
     pub index: LogIndex,
-    /// The command.
     pub envelope: Envelope,
     /// Digest of the state after it; for plans' steps their hash stands.
     pub state: Digest,
@@ -110,7 +105,6 @@ pub struct ScriptEntry {
     pub audit: Option<AuditHead>,
 }
 
-/// What a leader decided.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decision {
@@ -118,6 +112,5 @@ pub struct Decision {
     pub after: LogIndex,
     /// What it saw beside the state.
     pub facts: Facts,
-    /// What it proposed.
     pub commands: Vec<Command>,
 }

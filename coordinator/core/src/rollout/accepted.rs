@@ -10,19 +10,14 @@ pub const ACCEPT_FEATURE: u32 = 9;
 /// How many acceptances are kept.
 pub const ACCEPTED_KEPT: usize = 16;
 
-/// The schema version of each database.
 pub type Schemas = BTreeMap<DatabaseName, String>;
 
 /// An operator's word that a release works with some schemas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {
-    /// The release.
     pub version: Version,
-    /// The schemas.
     pub schemas: Schemas,
-    /// Who said so.
     pub by: String,
-    /// When.
     pub at: LogTime,
 }
 

@@ -13,34 +13,57 @@ use std::fmt;
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub enum Choice {
     /// Run a failed step again, with what it relies on.
-    Retry { step: StepId },
-    /// Go on.
+    Retry {
+        step: StepId,
+    },
     Resume,
     /// Revert the temporary changes.
     Abort,
     /// Return to the old release.
-    Rollback { method: Method },
+    Rollback {
+        method: Method,
+    },
     /// Let a restore lose so many rows; none: they cannot be counted.
-    AcceptLoss { rows: Option<u64> },
+    AcceptLoss {
+        rows: Option<u64>,
+    },
     /// Migrate again.
-    Takeover { database: DatabaseName, restore_first: bool },
+    Takeover {
+        database: DatabaseName,
+        restore_first: bool,
+    },
     /// Overrule a migration's failure.
-    AcceptMigration { database: DatabaseName },
-    /// Go on without a member.
-    Exclude { member: MemberName, powered_off: bool },
-    /// Go on without a balancer.
-    ExcludeBalancer { balancer: BalancerName },
+    AcceptMigration {
+        database: DatabaseName,
+    },
+    Exclude {
+        member: MemberName,
+        powered_off: bool,
+    },
+    ExcludeBalancer {
+        balancer: BalancerName,
+    },
     /// Stop waiting for a database server.
-    ExcludeInstance { instance: String },
+    ExcludeInstance {
+        instance: String,
+    },
     /// Remove a witness from the group.
-    RemoveMember { member: MemberName },
+    RemoveMember {
+        member: MemberName,
+    },
     /// Answer for a temporary change that is not reverted.
     #[serde(rename = "accept-owed")]
-    AcceptChange { key: ChangeKey },
+    AcceptChange {
+        key: ChangeKey,
+    },
     /// End a step that is under way.
-    Cancel { step: StepId },
+    Cancel {
+        step: StepId,
+    },
     /// Read a step's output. It alone changes nothing.
-    Logs { step: StepId },
+    Logs {
+        step: StepId,
+    },
     /// Something outside of Lockkeeper, after which the rollout goes on by itself.
     #[serde(other)]
     Manual,
@@ -49,7 +72,6 @@ pub enum Choice {
 /// One entry of `why[].actions`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Advice {
-    /// What, with its arguments.
     #[serde(flatten)]
     pub choice: Choice,
     /// What has to be done by hand first; may be empty.

@@ -1,8 +1,9 @@
 //! Amended plans: a rollout that stands still goes on by a corrected text of its plan.
 //!
-//! The way stays the same, step for step, and so do its numbers, what is owed and who holds what; what a step does may read
-//! differently: another URL, command or limit. What is done stays done. Only on a member that takes no traffic yet, a start
-//! or a proof that reads differently is made again, and with it everything that was started or proven there afterwards.
+//! The way stays the same, step for step, and so do its numbers, its temporary changes and who holds what; what a step does
+//! may read differently: another URL, command or limit. What is done stays done. Only on a member that takes no traffic
+//! yet, a start or a health check that reads differently is made again, and with it everything that was started or checked
+//! there afterwards.
 
 use super::{
     Cause,

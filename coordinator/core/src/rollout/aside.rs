@@ -26,7 +26,6 @@ impl Rollout {
         (lasts && self.way() == Direction::Forward).then_some(*step)
     }
 
-    /// The members that are set aside.
     pub fn set_aside(&self) -> impl Iterator<Item = &MemberName> {
         self.automatic.set_aside.keys().filter(|member| self.set_aside_at(member).is_some())
     }

@@ -23,13 +23,12 @@ pub const SOLE_AGENT: &str = "sole-agent";
 pub struct Assignment {
     /// Names the attempt; repeated in everything the agent says about it.
     pub attempt: AttemptRef,
-    /// What to do.
     pub step: Step,
     /// The plan, for the targets' connections.
     pub plan: Arc<Plan>,
     /// Values that earlier steps left.
     pub inputs: BTreeMap<String, String>,
-    /// For a step that gives something back: the captured value, if it is owed.
+    /// For a step that reverts a temporary change: the captured value, while the change is unreverted.
     pub captured: Option<String>,
     /// Grants that are not closed.
     pub grants: BTreeMap<DatabaseName, (MemberName, Token)>,
@@ -162,7 +161,7 @@ fn is_wanted(rollout: &Rollout, step: &Step) -> bool {
         || rollout.lets_begin(step.id)
 }
 
-/// On a way back whoever is drained is out already, or all have to be.
+/// In a rollback whoever is drained is out already, or all have to be.
 fn floor(rollout: &Rollout, step: &Step) -> Option<u32> {
     match (&step.action, rollout.way_of(step.id)) {
         (Action::Drain(_), Direction::Forward) if step.ends_stay => rollout.floor_after_stay(step),
@@ -179,7 +178,8 @@ fn open_grants(rollout: &Rollout) -> BTreeMap<DatabaseName, (MemberName, Token)>
 /// Settings of `me` and of the step's database that are changed while an installer works. Once `me` has upgraded a database, or
 /// somebody has tried to, an installer has been there, and a host's own settings are the new release's.
 ///
-/// Only executors have what it takes to read those of a database. Where not everybody is one, they are read when the holder is let in.
+/// Only executors have what it takes to read those of a database. Where not everybody is one, they are read when the migrating node is
+/// admitted.
 fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
     let (steps, to) = (&rollout.plan.steps, rollout.plan.to.as_str());
     let upgrades = |step: &Step| matches!(step.action, Action::UpgradeDatabase(_));
@@ -204,7 +204,7 @@ fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
         }
         Target::Balancer(..) | Target::Maintenance(_) => false,
     };
-    // What was so already is owed by nobody, and is wanted all the same.
+    // A setting that already had its value is no temporary change, but is wanted all the same.
     let settled = |step: &Step| {
         step.makes_change
             .as_ref()

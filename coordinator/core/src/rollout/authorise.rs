@@ -24,7 +24,6 @@ use std::collections::BTreeSet;
 /// How many differences a refusal lists.
 const DIFFERENCES_SHOWN: usize = 5;
 
-/// Why a plan may be neither approved nor started.
 #[derive(Debug)]
 pub enum PlanRefusal {
     /// It was made for another state of the log.

@@ -51,7 +51,6 @@ const CONTINUATIONS_MAX: u32 = 3;
 /// After so many halts the upgrade no longer goes on for an agent that comes and goes.
 const RESUMED_HALTS_MAX: usize = 4;
 
-/// What the policy has done in a rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Automatic {
     /// The failure for which it turned the rollout back, if it did.
@@ -72,7 +71,6 @@ pub struct Automatic {
 }
 
 impl Automatic {
-    /// Whether nothing has to be stored.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -100,7 +98,6 @@ pub enum PolicyStage {
     EndMigration,
     /// A step has to end first.
     Wait,
-    /// Turn back.
     Turn,
     /// Let the rollback continue.
     Continue,

@@ -24,15 +24,11 @@ const HOUR: u64 = 3_600_000;
 /// One thing to do on one host. It can be repeated, and interrupted at any point.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupJob {
-    /// For which database.
     pub database: DatabaseName,
-    /// How that is reached.
     pub spec: DatabaseSpec,
-    /// What to do.
     pub task: BackupTask,
 }
 
-/// See [`BackupJob`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupTask {
     /// Remove the dump that a trial has kept on this host.
@@ -48,10 +44,7 @@ pub enum BackupTask {
         keep: Vec<String>,
     },
     /// Dump a backup's copy, and verify the dump.
-    DumpCopy {
-        /// The backup's directory.
-        directory: String,
-    },
+    DumpCopy { directory: String },
 }
 
 /// What `member` has to do now. What frees disk space comes first, and then the newest backup.

@@ -3,14 +3,11 @@
 use super::word::Word;
 use serde::{Deserialize, Serialize};
 
-/// See [`Command::ReportBlocked`](super::Command::ReportBlocked).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockedReport {
     /// A code with a page; [`Word::UnderWay`] if nothing is in the way.
     pub code: String,
-    /// A sentence.
     pub text: String,
-    /// What to do.
     pub remedy: String,
 }
 

@@ -26,7 +26,6 @@ pub struct Envelope {
     pub actor: Option<Actor>,
     /// W3C `traceparent` of the caller, empty for none.
     pub trace: String,
-    /// What shall change.
     pub command: Command,
 }
 
@@ -34,14 +33,7 @@ pub struct Envelope {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// The group's first entry.
-    Init {
-        /// The group.
-        cluster: ClusterId,
-        /// Its name.
-        name: ClusterName,
-        /// Its generation.
-        generation: Generation,
-    },
+    Init { cluster: ClusterId, name: ClusterName, generation: Generation },
     /// A node's identity is part of the group from now on.
     Enrol(Enrol),
     /// A join token exists.
@@ -55,9 +47,7 @@ pub enum Command {
     },
     /// An agent tells what it can do.
     Announce {
-        /// Which agent.
         member: MemberName,
-        /// Its build.
         agent_version: String,
         /// Command features it knows.
         feature: u32,
@@ -75,7 +65,6 @@ pub enum Command {
     },
     /// A person signs a plan.
     Approve {
-        /// Which plan.
         plan: PlanHash,
         /// Ticket or reason.
         reference: String,
@@ -85,7 +74,6 @@ pub enum Command {
     },
     /// A person starts an approved plan.
     Apply {
-        /// The whole plan.
         plan: Box<Plan>,
         /// The findings of the preflight checks that the person has waived.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -95,110 +83,49 @@ pub enum Command {
         start_at: Option<LogTime>,
     },
     /// The leader makes one agent the executor of a shared target.
-    SetExecutor {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// Which target.
-        target: SharedTarget,
-        /// Which agent.
-        member: MemberName,
-    },
+    SetExecutor { rollout: RolloutId, target: SharedTarget, member: MemberName },
     /// The leader elects the member that upgrades a database: one grant, one attempt.
-    Elect {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// Which database.
-        database: DatabaseName,
-        /// Which member.
-        member: MemberName,
-    },
+    Elect { rollout: RolloutId, database: DatabaseName, member: MemberName },
     /// The leader hands a step to an agent.
-    Assign {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// Which step.
-        step: StepId,
-        /// Which agent.
-        member: MemberName,
-    },
+    Assign { rollout: RolloutId, step: StepId, member: MemberName },
     /// An agent is about to change a setting and has captured its value.
     #[serde(rename = "OwedIntent")]
     RecordChange {
-        /// The attempt.
         attempt: AttemptRef,
         /// The present value.
         captured: String,
     },
     /// An agent cannot go on until somebody else acts; `None` when it can again.
-    ReportBlocked {
-        /// The attempt.
-        attempt: AttemptRef,
-        /// Why.
-        blocked: Option<BlockedReport>,
-    },
+    ReportBlocked { attempt: AttemptRef, blocked: Option<BlockedReport> },
     /// An agent's last word on an attempt.
-    Outcome {
-        /// The attempt.
-        attempt: AttemptRef,
-        /// How it ended.
-        result: OutcomeResult,
-    },
+    Outcome { attempt: AttemptRef, result: OutcomeResult },
     /// A person pauses the rollout at the next step boundary.
-    Pause {
-        /// Why.
-        reason: String,
-    },
+    Pause { reason: String },
     /// A person lets it go on.
     Resume,
     /// A person turns back; only before the point of no return.
-    Abort {
-        /// Why.
-        reason: String,
-    },
+    Abort { reason: String },
     /// A person lets a failed step be tried again.
-    Retry {
-        /// Which step.
-        step: StepId,
-    },
-    /// A person answers for something that stays owed.
+    Retry { step: StepId },
+    /// A person accepts that a temporary change is not reverted.
     #[serde(rename = "AcceptOwed")]
-    AcceptChange {
-        /// What.
-        key: ChangeKey,
-        /// Why.
-        reason: String,
-    },
+    AcceptChange { key: ChangeKey, reason: String },
     /// The leader stops: something is wrong that no attempt reported.
-    Halt {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// What is wrong.
-        cause: HaltCause,
-    },
+    Halt { rollout: RolloutId, cause: HaltCause },
     /// The leader closes a rollout whose steps are all settled.
-    Finish {
-        /// Which rollout.
-        rollout: RolloutId,
-    },
-    /// A person decides what follows a lost or failed upgrade whose holder is proven out.
+    Finish { rollout: RolloutId },
+    /// A person decides what follows a lost or failed migration whose node is verified to be locked out.
     Takeover {
-        /// Which database.
         database: DatabaseName,
         /// Who makes the next attempt; none leaves it to the election.
         to: Option<MemberName>,
         /// Whether the proven set takes the place of the database first.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restore_first: bool,
-        /// Why.
         reason: String,
     },
     /// The leader lets another grant follow a lost one, as the approved plan says.
-    Regrant {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// Which database.
-        database: DatabaseName,
-    },
+    Regrant { rollout: RolloutId, database: DatabaseName },
     /// Who may speak: see [`TrustCommand`].
     Trust(TrustCommand),
     /// A person founds a new generation on the longest surviving log. Never proposed: applied once, offline, by
@@ -208,19 +135,16 @@ pub enum Command {
         generation: Generation,
         /// Nodes that are powered off for good.
         lost: BTreeSet<MemberName>,
-        /// Why.
         reason: String,
     },
     /// A person restores the whole set; only after the point of no return.
     Restore {
-        /// Why.
         reason: String,
         /// Rows written by the new version that may be lost; `u64::MAX`: however many.
         accept_loss: Option<u64>,
     },
     /// An agent tells that a person opened its host's boot guard, or what that let through since.
     GuardOpened {
-        /// Whose host.
         member: MemberName,
         /// Who opened it, why, until when, and how often it was used.
         opening: Opening,
@@ -229,42 +153,28 @@ pub enum Command {
     Notified(super::notices::SendResult),
     /// A person leaves out a member that cannot come back: nothing waits for it any more, and its application stays off.
     Exclude {
-        /// Who.
         member: MemberName,
-        /// Why.
         reason: String,
         /// The person says that its host is off; may be said later, of a member that is left out already.
         powered_off: bool,
     },
     /// A person ends that; the member comes back through an upgrade of its own.
-    Include {
-        /// Who.
-        member: MemberName,
-        /// Why.
-        reason: String,
-    },
+    Include { member: MemberName, reason: String },
     /// The agent of an excluded member tells that the application there is proven stopped.
     LateStop {
         /// Its own member.
         member: MemberName,
     },
-    /// A person permits that a stranger's sessions are ended when a database is made quiet.
+    /// A person permits that an unknown client's sessions are ended when a database is made quiet.
     PermitAddress {
         /// Where they come from.
         address: ClientAddress,
-        /// Why.
         reason: String,
     },
     /// A person leaves out a balancer that is gone for good.
-    ExcludeBalancer {
-        /// Which.
-        balancer: BalancerName,
-        /// Why.
-        reason: String,
-    },
+    ExcludeBalancer { balancer: BalancerName, reason: String },
     /// An agent tells what came of a trial on its host.
     TrialEnded {
-        /// Of which database.
         database: DatabaseName,
         /// The trial, with its end.
         trial: Box<Trial>,
@@ -273,97 +183,69 @@ pub enum Command {
     Rollback {
         /// Which: the one that the person was shown.
         rollout: RolloutId,
-        /// Why.
         reason: String,
         /// Whether the person accepts losing all that was written since the backup.
         accept_loss: bool,
     },
     /// A person ends the attempt at a step that is under way. Its agent stops it as at its time limit, and it fails.
-    Cancel {
-        /// Which.
-        step: StepId,
-        /// Why.
-        reason: String,
-    },
+    Cancel { step: StepId, reason: String },
     /// A person asks for the approval of a plan. It replaces the one that was submitted before.
-    Submit {
-        /// The whole plan.
-        plan: Box<Plan>,
-    },
+    Submit { plan: Box<Plan> },
     /// An operator withdraws the submitted plan, or an approver rejects it. Its approvals are void.
     Withdraw {
         /// The one that the person was shown.
         plan: PlanHash,
-        /// Why.
         reason: String,
     },
     /// A person says that a database server cannot become the primary, so that nothing waits for it.
     ExcludeInstance {
         /// Its address or name.
         instance: String,
-        /// Why.
         reason: String,
     },
     /// An agent reports a database's primary and standbys.
     DatabaseObserved {
-        /// Which rollout.
         rollout: RolloutId,
-        /// Which database.
         database: DatabaseName,
-        /// Which agent.
         member: MemberName,
         /// The revision of the database's history when it began to look.
         revision: u64,
-        /// What it saw.
         seen: Box<crate::observe::Replication>,
     },
     /// The leader takes the next step of an automatic rollback, as the approved plan says.
     AutoRollback {
-        /// Which rollout.
         rollout: RolloutId,
         /// What the hosts have reported against it. The rollout then stays halted.
         obstacle: Option<String>,
     },
     /// The leader lets the rollout go on after a failure, as the approved plan says.
-    AutoContinue {
-        /// Which rollout.
-        rollout: RolloutId,
-        /// How.
-        recourse: super::automatic::Recourse,
-    },
+    AutoContinue { rollout: RolloutId, recourse: super::automatic::Recourse },
     /// An operator says that the installed release works with the present schemas.
     AcceptSchema {
-        /// The release.
         version: crate::version::Version,
-        /// The schemas.
         schemas: crate::rollout::accepted::Schemas,
-        /// Why.
         reason: String,
     },
     /// An agent has removed what `policy.keep_upgrades` let expire.
     Removed {
-        /// Which agent.
         member: MemberName,
         /// The directory, or the name of the failed database.
         leftover: String,
     },
     /// An agent has dumped the copy that a backup has on the database server, and has verified the dump.
     Dumped {
-        /// Which agent.
         member: MemberName,
         /// The backup's directory.
         backup: String,
     },
 }
 
-/// See [`Command::Enrol`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrol {
     /// Its name in the cluster file.
     pub member: MemberName,
     /// The voter number its certificate request asked nothing about; assigned by the proposer, checked here.
     pub node_id: NodeId,
-    /// The identity's incarnation.
     pub incarnation: Incarnation,
     /// `host:port` of its agent.
     pub address: String,
@@ -376,19 +258,13 @@ pub struct Enrol {
 /// Names one attempt with its token. An agent must repeat all of it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AttemptRef {
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Which step.
     pub step: StepId,
-    /// Which try.
     pub attempt: Attempt,
-    /// Its fencing token.
     pub token: Token,
-    /// Who does it.
     pub member: MemberName,
 }
 
-/// How an attempt ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutcomeResult {
     /// Positively proven.
@@ -402,20 +278,19 @@ pub enum OutcomeResult {
         /// When the real action began and ended, by the acting host's wall clock (unix ms).
         action_ms: Option<(u64, u64)>,
     },
-    /// Failed.
     Failed {
         /// A code with a page.
         code: String,
         /// What, expected, found.
         text: String,
-        /// For a database upgrade: what the database was judged to be.
+        /// For a database upgrade: the state in which the database was found.
         verdict: Option<Verdict>,
     },
     /// Not started, because the rollout stopped wanting it.
     Dropped,
 }
 
-/// What the judge probe says of a database whose upgrade did not succeed.
+/// What the schema probe says of a database whose upgrade did not succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
@@ -427,7 +302,6 @@ pub enum Verdict {
     Touched,
 }
 
-/// What applying a command answered.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
     /// It is part of the state.

@@ -31,7 +31,6 @@ pub const NOTES_BOOT: &str = "boot.note";
 /// Which pages to ask for, and where.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PageSurvey {
-    /// Their paths.
     pub paths: Vec<String>,
     /// The health check of the running release, which has its address.
     pub probes: Vec<Probe>,

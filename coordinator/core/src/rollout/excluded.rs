@@ -17,11 +17,8 @@ pub const FORGOTTEN_NODE: &str = "LK5202";
 /// One decision of a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exclusion {
-    /// Who.
     pub by: String,
-    /// Why.
     pub reason: String,
-    /// Since when.
     pub at: LogTime,
     /// The version a member was left at, as far as its rollout knows; none for an address and outside a rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,7 +53,7 @@ pub struct Excluded {
     /// Balancers that are gone for good: nobody is taken out of them or let in any more.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balancers: BTreeMap<BalancerName, Exclusion>,
-    /// Strangers whose sessions may be ended.
+    /// Unknown clients whose sessions may be ended.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<ClientAddress, Exclusion>,
     /// Members that may run still, also such as its plan was made without. No upgraded database is opened before nobody does.
@@ -65,7 +62,6 @@ pub struct Excluded {
 }
 
 impl Excluded {
-    /// Whether there is nobody.
     pub fn is_empty(&self) -> bool {
         let nobody = self.members.is_empty() && self.balancers.is_empty();
         nobody && self.addresses.is_empty() && self.may_run.is_empty()
@@ -85,7 +81,6 @@ impl Excluded {
         Self { may_run: may_run.map(|(member, _)| member.clone()).collect(), ..Self::default() }
     }
 
-    /// Whether a member is left out.
     pub fn has(&self, member: &MemberName) -> bool {
         self.members.contains_key(member)
     }

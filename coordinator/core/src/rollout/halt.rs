@@ -9,65 +9,50 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Why a rollout halted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HaltCause {
-    /// An attempt failed.
     StepFailed {
-        /// Which step.
         step: StepId,
-        /// The failure's code.
         code: String,
     },
     /// The agent that has an assignment was not heard of for `lost_after`.
     MemberLost {
-        /// Who.
         member: MemberName,
-        /// With which step.
         step: StepId,
     },
-    /// The holder of an open grant was not heard of for `lost_after`.
+    /// The node of an open migration attempt was not heard of for `lost_after`.
     UpgraderLost {
-        /// Who.
         member: MemberName,
-        /// Of which database.
         database: DatabaseName,
     },
     /// An assignment is past its hard deadline and its agent did not say so.
     NoAnswer {
-        /// Who.
         member: MemberName,
-        /// Which step.
         step: StepId,
     },
     /// A setting was given back, but reads differently.
     #[serde(rename = "OwedDiffers")]
     RevertDiffers {
-        /// Which.
         key: ChangeKey,
     },
     /// The group was recovered; a person looks before it goes on.
     Recovered {
-        /// As this generation.
         generation: Generation,
     },
-    /// The ledger of a database refused a step: another group under the same name has acted there.
+    /// The fencing table of a database refused a step: another group under the same name has acted there.
     TwinGroup {
-        /// Which step.
         step: StepId,
     },
     /// A member that had passed its health check no longer does.
     MemberFailed {
-        /// Who.
         member: MemberName,
-        /// That health check, which counts as failed from now on.
+        /// The member's health check, which counts as failed from now on.
         step: StepId,
         /// What its agent observed.
         text: String,
     },
     /// Users have been out for longer than `policy.longest_outage`.
     OutageTooLong {
-        /// That limit.
         limit: crate::time::Millis,
     },
     /// Users get clearly more server errors than before the upgrade.

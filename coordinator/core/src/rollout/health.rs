@@ -145,7 +145,7 @@ pub fn round(state: &State, member: &MemberName) -> Option<String> {
     }
 }
 
-/// The attempt at a health check whose settling `member` still owes, and for how long it must stay healthy.
+/// The attempt at a health check that `member` has yet to settle, and for how long it must stay healthy.
 pub fn settling(state: &State, member: &MemberName) -> Option<((StepId, Attempt), Millis)> {
     let rollout = state.rollout.as_ref().filter(|rollout| rollout.plan.policy.settle_in_service)?;
     let check = *rollout.serving().get(member)?;

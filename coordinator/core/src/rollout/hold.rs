@@ -20,9 +20,7 @@ pub const FIGURES: &str = "hold.figures.";
 /// A hold that has not been reverted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OpenHold {
-    /// Where.
     pub balancer: BalancerName,
-    /// How that is reached.
     pub spec: BalancerSpec,
     /// The value of [`OPEN`].
     pub id: String,

@@ -67,7 +67,6 @@ pub enum CommandKind {
 }
 
 impl Command {
-    /// The command's kind.
     pub const fn kind(&self) -> CommandKind {
         match self {
             Command::Init { .. } => CommandKind::Init,

@@ -1,9 +1,9 @@
 //! The group's incarnation: a chain of marks, one for every effect on a shared target that the log hands out.
 //!
-//! A copy of *all* members has valid certificates, the same log and a quorum of its own, so nothing inside the group can
-//! tell it from the original. What it cannot have is what the original did after the copying. So every assignment of an
-//! effect on a shared target makes a mark that no other log can make, the ledger of each database keeps the mark of the
-//! last effect, and a group acts only where the last mark is one of its own (`docs/internals/decisions/0013-group-incarnation.md`).
+//! A copy of *all* members has valid certificates, the same log and a quorum of its own, so nothing inside the group can tell it
+//! from the original. What it cannot have is what the original did after the copying. So every assignment of an effect on a shared
+//! target makes a mark that no other log can make, the fencing table of each database keeps the mark of the last effect, and a
+//! group acts only where the last mark is one of its own (`docs/internals/decisions/0013-group-incarnation.md`).
 
 use super::limits;
 use crate::{
@@ -16,7 +16,7 @@ use std::{
     fmt,
 };
 
-/// Code of the refusal: the ledger of a database shows an effect of this group that this group's log never handed out.
+/// Code of the refusal: the fencing table of a database shows an effect of this group that this group's log never handed out.
 pub const TWIN_GROUP: &str = "LK5239";
 
 /// One effect on a shared target, named so that two groups with a common past never name two effects alike.
@@ -44,7 +44,7 @@ impl fmt::Display for Mark {
     }
 }
 
-/// The newest marks of a group by database: what may stand in that database's ledger as its last effect.
+/// The newest marks of a group by database: what may stand in that database's fencing table as its last effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marks(BTreeMap<DatabaseName, VecDeque<Mark>>);
 

@@ -33,7 +33,6 @@ pub const ANSWER_GRACE: Millis = Millis::from_secs(20);
 /// What the leader observes, on its own boot clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Facts {
-    /// Now.
     pub now: BootTime,
     /// The leader itself.
     pub me: MemberName,
@@ -41,7 +40,7 @@ pub struct Facts {
     pub leading_since: BootTime,
     /// What was heard of whom.
     pub members: BTreeMap<MemberName, MemberSight>,
-    /// Since when each assignment's agent has owed an answer; see [`note_assigned`].
+    /// Since when each assignment's agent has been expected to answer; see [`note_assigned`].
     #[serde(with = "super::state::pairs")]
     pub assigned: BTreeMap<(StepId, Attempt), BootTime>,
     /// How the bound facts differ from what is observed now, if they do.
@@ -178,7 +177,7 @@ fn bad_member(rollout: &Rollout) -> Option<HaltCause> {
     (rollout.goes_on() && is_idle).then(|| HaltCause::StepFailed { step, code: code.clone() })
 }
 
-/// On the way back whoever was never stopped passes a serial run before the others: it only has to be let in, and users wait.
+/// In a rollback a member that was never stopped passes a serial run before the others: it only has to be let in, and users wait.
 fn in_turn<'a>(rollout: &Rollout, mut steps: Vec<(&'a Step, Outlook)>) -> Vec<(&'a Step, Outlook)> {
     if rollout.way() == Direction::Undo {
         let never_stopped = |step: &&Step| {

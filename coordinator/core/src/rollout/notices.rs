@@ -18,11 +18,11 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something is owed for long after this many milliseconds: longer than the outage of any usual rollout.
+/// A temporary change counts as old after this many milliseconds: longer than the outage of any usual rollout.
 pub const CHANGE_OLD_MS: u64 = 3_600_000;
 
-/// After a halt the rollout often finds out by itself who has to do what: it shuts a lost upgrader out and judges the
-/// database. Only if that takes longer than this many milliseconds people are told before it is known.
+/// After a halt the rollout often finds out by itself who has to do what: it locks a lost migrating node out and
+/// checks the database. Only if that takes longer than this many milliseconds people are told before it is known.
 const KNOWN_WITHIN_MS: u64 = 30_000;
 
 /// A rollout that was over so long ago is no news to a group that learnt of `[[notify]]` since.
@@ -33,7 +33,6 @@ const NEWS_MS: u64 = 24 * 3_600_000;
 pub struct Delivery {
     /// When it was sent last.
     pub at: LogTime,
-    /// How often.
     pub tries: u32,
     /// Why the receiver did not take it; none: it did.
     pub error: Option<String>,
@@ -53,23 +52,16 @@ pub struct SendResult {
 pub struct Notice {
     /// The same however often it is sent; receivers drop what they have.
     pub id: String,
-    /// Of what.
     pub kind: NoticeKind,
-    /// The cluster's name.
     pub cluster: String,
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Version it leads from.
     pub from: String,
-    /// Version it leads to.
     pub to: String,
     /// What it is about: the rollout, a step, a setting.
     pub subject: String,
     /// A word or code with a page (`lockkeeper explain`).
     pub code: String,
-    /// A sentence.
     pub text: String,
-    /// What to do.
     pub remedy: String,
     /// Since when, milliseconds since 1970.
     pub since: LogTime,
@@ -87,11 +79,9 @@ pub struct Errand {
     pub key: String,
     /// Who shall take it.
     pub to: Receiver,
-    /// How it is reached.
     pub route: NoticeRoute,
     /// Tries that failed.
     pub tries: u32,
-    /// The notice.
     pub notice: Notice,
 }
 
@@ -373,7 +363,7 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
     excluded.chain(reinstated).collect()
 }
 
-/// One notice for all that is owed for long, named after the oldest.
+/// One notice for all temporary changes that stay unreverted for long, named after the oldest.
 fn long_unreverted(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let old = rollout
         .changes_to_revert()

@@ -42,13 +42,11 @@ pub fn ended_after(inputs: &BTreeMap<String, String>) -> Option<Millis> {
 /// What the kernel tells of a process.
 #[derive(Debug, Clone, Default)]
 pub struct ProcessFacts {
-    /// Its program.
     pub program: String,
     /// The files that it has mapped as code.
     pub mapped: Vec<String>,
     /// Its arguments, the first of which is the name that it was started by.
     pub argv: Vec<String>,
-    /// Its working directory.
     pub directory: String,
 }
 

@@ -30,7 +30,6 @@ pub const WRITTEN_SINCE_BACKUP: &str = "LK5223";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OtherWrites {
-    /// There were none.
     #[default]
     None,
     /// Nothing points to one, but for this reason it could have been missed.

@@ -27,9 +27,7 @@ pub(super) const EVERYBODY: &str = "*";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CredentialKind {
-    /// A client certificate.
     Certificate,
-    /// A link to the console.
     Link,
     /// Known only by its revocation, such as a certificate of an earlier release.
     Unlisted,
@@ -38,17 +36,13 @@ pub enum CredentialKind {
 /// One certificate or link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
-    /// Which of them.
     pub kind: CredentialKind,
     /// Whose: a person, or a user of a node's socket.
     pub name: String,
     /// The role that it was issued with.
     pub role: Option<Role>,
-    /// Who issued it, or permitted its renewal.
     pub issued_by: String,
-    /// When.
     pub issued: LogTime,
-    /// When it ends.
     pub expires: LogTime,
     /// The certificate with which it was obtained.
     pub parent: Option<CredentialId>,
@@ -59,9 +53,7 @@ pub struct Credential {
 /// An admin's permission to exchange an expired certificate for a new one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewalPermit {
-    /// Who gave it.
     pub by: String,
-    /// When.
     pub at: LogTime,
 }
 
@@ -77,24 +69,18 @@ impl RenewalPermit {
 pub struct CertificateOrigin {
     /// Its serial number.
     pub id: CredentialId,
-    /// Who issued it.
     pub issued_by: String,
-    /// When.
     pub issued: LogTime,
 }
 
-/// Commands about credentials.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeopleCommand {
     /// A person gets a certificate, and has this role from now on.
     Certificate {
         /// Its serial number.
         id: CredentialId,
-        /// Who.
         name: ActorName,
-        /// As what.
         role: Role,
-        /// Until when.
         expires: LogTime,
         /// Under which issuing certificate.
         issuer: Digest,
@@ -103,22 +89,18 @@ pub enum PeopleCommand {
     },
     /// The caller gets a link to the console.
     Link {
-        /// Its id.
         id: CredentialId,
         /// The most that it allows.
         role: Role,
-        /// Until when.
         expires: LogTime,
         /// The caller's certificate; none on a node's socket.
         parent: Option<CredentialId>,
     },
-    /// Credentials end; their holder stays.
+    /// Credentials are revoked; their owner is not.
     Revoke {
-        /// Whose.
         name: String,
         /// Which; none for all links.
         id: Option<CredentialId>,
-        /// Why.
         reason: String,
     },
     /// People may renew their newest certificate once.
@@ -129,7 +111,6 @@ pub enum PeopleCommand {
 }
 
 impl PeopleCommand {
-    /// The command's kind.
     pub const fn kind(&self) -> CommandKind {
         match self {
             Self::Certificate { .. } => CommandKind::OperatorIssue,
@@ -181,13 +162,13 @@ impl Trust {
             .filter(move |(_, one)| one.kind == CredentialKind::Certificate && one.name == name)
     }
 
-    /// Whether no certificate of its holder was issued after this one.
+    /// Whether no certificate of its owner was issued after this one.
     pub(super) fn is_newest(&self, certificate: &Credential) -> bool {
         certificate.kind == CredentialKind::Certificate
             && self.person(&certificate.name).is_some_and(|person| person.expires == certificate.expires)
     }
 
-    /// An earlier certificate of the holder of `id` that still works, so that the holder need not know of `id`.
+    /// An earlier certificate of the owner of `id` that still works, so that the owner need not know of `id`.
     pub(super) fn earlier_valid(&self, id: &CredentialId, now: LogTime) -> Option<&CredentialId> {
         let this = self.credentials.get(id)?;
         let same_renewal = |other_id: &CredentialId, other: &Credential| {

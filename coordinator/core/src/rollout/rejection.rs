@@ -10,7 +10,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Why a command changed nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     #[error("{0}")]
@@ -141,7 +140,6 @@ fn known(has: u32) -> String {
 }
 
 impl Rejection {
-    /// The page under `deploy/errors/`.
     pub const fn code(&self) -> &'static str {
         match self {
             Rejection::NotInitialised(_) => "LK3001",

@@ -1,4 +1,5 @@
-//! Judges a new release by what users get: each admitted member's share of bad answers against the share before the upgrade.
+//! Assesses a new release by what users get: each admitted member's share of bad answers against the share before the
+//! upgrade.
 //!
 //! A drain records the responses so far, and an admission where counting begins. The balancer's executor then reports the
 //! counts with its signs of life. nginx counts only for the whole site, so there one count stands for all members.
@@ -33,7 +34,7 @@ const ASSUMED: f64 = 0.2;
 /// A rise must exceed twice the earlier share by this much.
 const MARGIN: f64 = 0.05;
 
-/// Standard deviations by which it must do so. The counts are judged every few seconds, so chance gets many tries.
+/// Standard deviations by which it must do so. The counts are compared every few seconds, so chance gets many tries.
 const DEVIATIONS: f64 = 3.0;
 
 /// After the last admission the rollout waits for so many responses of each member, but no longer than [`WATCH`].
@@ -236,7 +237,7 @@ fn since_admission(rollout: &Rollout, now: LogTime) -> Millis {
     }
 }
 
-/// The wait before a rollout completes, so that its last member is judged too. A site that had no traffic has none.
+/// The wait before a rollout completes, so that its last member is assessed too. A site that had no traffic has none.
 pub(super) fn watching(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
     let servers = counted(rollout);
     if !rollout.automatic.recovers || servers.is_empty() || before(rollout).total == 0 {

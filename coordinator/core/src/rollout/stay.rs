@@ -1,7 +1,7 @@
 //! A first start that stays in service after its upgrade, and the steps that end that.
 //!
 //! They count as not needed until the executor has said that the login is kept. So wherever the first start did not stay (it
-//! failed, its holder was lost, a person recorded it as done) the rollout is the one that it would be without them.
+//! failed, its node was lost, a person recorded it as done) the rollout is the one that it would be without them.
 
 use super::{
     excluded::about,

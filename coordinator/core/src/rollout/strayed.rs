@@ -16,7 +16,7 @@ pub fn strayed(rollout: &Rollout, let_in: impl Fn(&Step) -> bool) -> Vec<StepId>
         .filter(|step| let_in(step))
         .filter_map(|step| step.makes_change.as_ref())
         .collect();
-    // A way back drains anew, and so does the end of a stay: the last drain of a server is the one that keeps it out.
+    // A rollback drains again, and so does the end of a stay: the last drain of a server is the one that keeps it out.
     let mut last: BTreeMap<&ChangeKey, &Step> = BTreeMap::new();
     for step in rollout.plan.every_step() {
         if let Some(key) = step.makes_change.as_ref().filter(|key| strays.contains(key))

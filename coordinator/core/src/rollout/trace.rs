@@ -6,7 +6,6 @@
 use super::Rollout;
 use crate::ids::{MemberName, StepId};
 
-/// Where a span sits in its trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanRef {
     /// Id of the trace; never all zero.

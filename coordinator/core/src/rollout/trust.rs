@@ -64,7 +64,6 @@ pub struct Authority {
     /// The issuing certificate as the root before signed it, PEM: shown beside the other one, so that whoever knows the
     /// old root only goes on to trust agents until that root is dropped. None if the old root's key was not at hand.
     pub cross_pem: Option<String>,
-    /// When it was introduced.
     pub since: LogTime,
 }
 
@@ -75,11 +74,8 @@ pub struct RollOver {
     pub root: Digest,
     /// The new issuing certificate.
     pub issuing: Digest,
-    /// Who began it.
     pub by: String,
-    /// How far.
     pub stage: RollOverStage,
-    /// Since when it stands there.
     pub since: LogTime,
 }
 
@@ -119,7 +115,6 @@ pub struct CertificateReport {
     pub holds: BTreeSet<Digest>,
 }
 
-/// One operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorRecord {
     /// Role of the newest certificate; none for a name that was revoked without one.
@@ -132,58 +127,30 @@ pub struct OperatorRecord {
     pub revoked: Option<LogTime>,
 }
 
-/// Commands about identities.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TrustCommand {
     /// An operator gets a certificate.
     OperatorIssue {
-        /// Who.
         name: ActorName,
-        /// As what.
         role: Role,
-        /// Until when.
         expires: LogTime,
         /// Under which issuing certificate.
         issuer: Digest,
     },
     /// An operator's certificates no longer count.
-    OperatorRevoke {
-        /// Who.
-        name: ActorName,
-        /// Why.
-        reason: String,
-    },
+    OperatorRevoke { name: ActorName, reason: String },
     /// A member leaves the group.
-    MemberRemove {
-        /// Who.
-        member: MemberName,
-        /// Why.
-        reason: String,
-    },
+    MemberRemove { member: MemberName, reason: String },
     /// The leader says that a leaving member has neither vote nor log any more.
-    MemberGone {
-        /// Who.
-        member: MemberName,
-    },
+    MemberGone { member: MemberName },
     /// A member votes beside those the cluster file chooses.
-    AddVoter {
-        /// Who.
-        member: MemberName,
-    },
+    AddVoter { member: MemberName },
     /// An agent says which certificate it shows.
-    Certificate {
-        /// Which agent.
-        member: MemberName,
-        /// Its identity's incarnation.
-        incarnation: Incarnation,
-        /// What it shows and trusts.
-        report: CertificateReport,
-    },
+    Certificate { member: MemberName, incarnation: Incarnation, report: CertificateReport },
     /// A person introduces a new authority. The key of its issuing certificate never comes here.
     CaRotate {
         /// Roots trusted so far: the group's memory of them is empty before the first roll-over.
         old: Vec<Authority>,
-        /// The new one.
         new: Authority,
     },
     /// The leader says that every agent is through a stage.
@@ -194,16 +161,12 @@ pub enum TrustCommand {
     /// The old roots are dropped.
     CaFinish,
     /// The leader says that every node knows a feature.
-    RaiseFloor {
-        /// The new floor.
-        feature: u32,
-    },
+    RaiseFloor { feature: u32 },
     /// Certificates and links of people.
     People(PeopleCommand),
 }
 
 impl TrustCommand {
-    /// The command's kind.
     pub const fn kind(&self) -> CommandKind {
         match self {
             TrustCommand::OperatorIssue { .. } => CommandKind::OperatorIssue,

@@ -20,9 +20,7 @@ pub struct Why {
     pub subject: String,
     /// A word with a page.
     pub code: String,
-    /// A sentence.
     pub text: String,
-    /// Since when.
     pub since: LogTime,
     /// Who can end the wait.
     pub owner: Owner,
@@ -36,13 +34,10 @@ pub struct Why {
     pub(super) holds: bool,
 }
 
-/// Who can end a wait.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Owner {
-    /// A person.
     Person,
-    /// An agent.
     Agent(String),
     /// The rollout itself: it goes on by itself.
     Rollout,

@@ -10,7 +10,6 @@ macro_rules! words {
         pub enum Word { $($(#[$doc])* $variant,)* }
 
         impl Word {
-            /// Every word.
             pub const ALL: &'static [Word] = &[$(Word::$variant,)*];
 
             /// The word as people see it.
@@ -38,7 +37,7 @@ words! {
     StepFailed = "step-failed";
     /// The agent that has a step was not heard of for `lost_after`.
     MemberLost = "member-lost";
-    /// The holder of an open grant was not heard of for `lost_after`.
+    /// The node of an open migration attempt was not heard of for `lost_after`.
     UpgraderLost = "upgrader-lost";
     /// An assignment is past its hard deadline and its agent says nothing.
     NoAnswer = "no-answer";
@@ -88,7 +87,7 @@ words! {
     DiskLow = "disk-low";
     /// A member is out of a balancer while no rollout is under way.
     LeftOut = "left-out";
-    /// The maintenance window is shut, or too short for what comes next.
+    /// The maintenance window is closed, or too short for what comes next.
     Window = "window";
     /// All that the plan needs is looked at once more before users are out.
     LastLook = "last-look";
@@ -112,7 +111,7 @@ words! {
     ByHand = "by-hand";
     /// A person left a member out, and nobody included it since.
     Excluded = "excluded";
-    /// A member is left out and its application may still run, so an upgraded database stays shut.
+    /// A member is left out and its application may still run, so an upgraded database stays locked.
     MayRun = "may-run";
     /// Users have been out for longer than the policy allows.
     OutageTooLong = "outage-too-long";

@@ -8,24 +8,18 @@ use serde::{Deserialize, Serialize};
 pub struct Accounts {
     /// The application's own account, and the default for its commands.
     pub service: String,
-    /// For [`CommandKind::Migration`].
     pub migration: String,
-    /// For [`CommandKind::Health`].
     pub health: String,
-    /// For [`CommandKind::Version`].
     pub version: String,
-    /// For [`CommandKind::Trial`].
     pub trial: String,
     /// For [`CommandKind::Process`] and [`CommandKind::Control`].
     pub control: String,
-    /// For [`CommandKind::Step`].
     pub steps: String,
     /// Without `service`, the application's commands run as the user of its unit. Files that were stored before 0.6.0 lack this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub service_by_default: bool,
 }
 
-/// What a command is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandKind {
     /// It migrates the database.
@@ -45,7 +39,6 @@ pub enum CommandKind {
 }
 
 impl Accounts {
-    /// Whether the cluster file says nothing.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

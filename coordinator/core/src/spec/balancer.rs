@@ -5,10 +5,8 @@ use crate::{ids::MemberName, time::Millis};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One balancer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct BalancerSpec {
-    /// How it is worked.
     #[serde(flatten)]
     pub kind: BalancerKind,
     /// The server name of each member.
@@ -45,7 +43,6 @@ impl BalancerSpec {
     }
 }
 
-/// Ways to work a balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum BalancerKind {

@@ -22,7 +22,6 @@ impl fmt::Display for ClientAddress {
     }
 }
 
-/// A text that is no address of a session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a client address; allowed: the IP address shown for the unknown client, or `local`")]
 pub struct ClientAddressError(String);

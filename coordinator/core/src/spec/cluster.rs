@@ -13,17 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A whole cluster file, checked.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClusterSpec {
-    /// The cluster's name.
     pub cluster: ClusterName,
     /// The profile that knows the product.
     pub profile: ProfileName,
-    /// Who votes.
     pub voters: Voters,
-    /// Members by name.
     pub members: BTreeMap<MemberName, MemberSpec>,
     /// Witnesses: agents with a vote and no application.
     pub witnesses: BTreeMap<MemberName, MemberSpec>,
-    /// Policies.
     pub policy: Policy,
     /// When rollouts may work; absent: at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,9 +36,7 @@ pub struct ClusterSpec {
     /// How `plan --reboot` treats a host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<super::RebootSettings>,
-    /// Balancers by name.
     pub balancers: BTreeMap<BalancerName, BalancerSpec>,
-    /// Databases by name.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
     /// What the profile asks for, flattened to dotted keys, as typed values.
     pub parameters: BTreeMap<String, Parameter>,
@@ -87,13 +81,11 @@ pub struct MemberSpec {
     pub values: BTreeMap<String, String>,
 }
 
-/// Which agents vote.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Voters {
     /// The largest odd number <= min(5, members + witnesses).
     Auto,
-    /// Exactly these.
     List(Vec<MemberName>),
 }
 
@@ -103,13 +95,12 @@ pub enum Voters {
 pub enum OnUpgraderLoss {
     /// Halt and ask.
     Halt,
-    /// A further grant, if the database is judged untouched and the holder is proven out.
+    /// A further attempt, if the database is found unmodified and the migrating node is verified to be locked out.
     RegrantIfUntouched,
     /// Restore the proven backup, then a further grant; needs an approver.
     RestoreAndRegrant,
 }
 
-/// What happens when an upgrade fails.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnFailure {
@@ -127,20 +118,17 @@ impl OnFailure {
     }
 }
 
-/// Policies of the cluster file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Policy {
     /// `rolling`: never fewer members in the balancer than this.
     pub capacity_floor: u32,
     /// Failures tolerated in a whole rollout, absolute.
     pub max_failures: u32,
-    /// What to do when the upgrader is lost.
     pub on_upgrader_loss: OnUpgraderLoss,
     /// A member not heard of for this long counts as lost.
     pub lost_after: Millis,
     /// Approver and operator must differ.
     pub four_eyes: bool,
-    /// Approvals a plan needs before it may be applied.
     pub approvals: u32,
     /// Whether its upgrade must have been tried on a copy lately.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -151,7 +139,6 @@ pub struct Policy {
     /// How long processes of the replaced release may go on after a switch, before they are ended; absent: they never are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_old_processes: Option<Millis>,
-    /// What happens when the upgrade fails.
     #[serde(default, skip_serializing_if = "OnFailure::is_halt")]
     pub on_failure: OnFailure,
     /// An outage that lasts longer counts as a failure.
@@ -171,10 +158,8 @@ pub struct Policy {
     pub keep_upgrades: Option<u32>,
 }
 
-/// One database.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DatabaseSpec {
-    /// Which adapter.
     pub engine: Engine,
     /// PostgreSQL: `host:port` of every instance that can become primary. MariaDB, SQL Server: of the one that takes
     /// writes. SQLite: one directory.
@@ -186,14 +171,14 @@ pub struct DatabaseSpec {
     /// Requires TLS and verifies the server; absent: TLS is used, unverified, if the server offers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<DatabaseTls>,
-    /// How everybody but the grant's holder is kept out.
+    /// How everybody but the migrating node is kept out.
     #[serde(rename = "door")]
     pub lockout: LockoutMethod,
-    /// PostgreSQL: the role that owns the objects; the minted login acts as it. Empty: the database's owner. MariaDB: a role
-    /// that the minted login gets beside all privileges on the database. SQL Server: the role in the database that it gets;
-    /// empty: `db_owner`.
+    /// PostgreSQL: the role that owns the objects; the temporary login acts as it. Empty: the database's owner. MariaDB: a
+    /// role that the temporary login gets beside all privileges on the database. SQL Server: the role in the database that
+    /// it gets; empty: `db_owner`.
     pub owner: String,
-    /// Principals that may keep their session while the door is shut.
+    /// Principals that may keep their session during the lockout.
     pub infrastructure: Vec<Infrastructure>,
     /// How the application comes in, and what the upgrade's login gets of that.
     #[serde(flatten)]
@@ -239,10 +224,10 @@ pub struct Access {
     /// Only in a plan: the database whose migration attempt migrates this one too, with the same temporary login.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migrated_with: Option<crate::ids::DatabaseName>,
-    /// PostgreSQL: the application's login, whose settings the minted one gets. Empty: the owner, or whoever acts as it.
+    /// PostgreSQL: the application's login, whose settings the temporary one gets. Empty: the owner, or whoever acts as it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub application: String,
-    /// Sessions that the minted login may have at once; see [`Access::connections`].
+    /// Sessions that the temporary login may have at once; see [`Access::connections`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_connections: Option<u32>,
     /// PostgreSQL: addresses of poolers, which keep sessions of the application after it was stopped.
@@ -254,8 +239,8 @@ pub struct Access {
     /// The image in which a host with Docker runs the engine's client programs; empty: they are the host's own.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client_image: String,
-    /// SQL Server: for each member the account of Windows that is enabled for its grant, in place of a minted login. No two
-    /// members have the same, so that one who lost its grant cannot come back under another's.
+    /// SQL Server: for each member the account of Windows that is enabled for its migration attempt, in place of a
+    /// temporary login. No two members have the same, so that a node that was locked out cannot come back under another's.
     #[serde(rename = "holders", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub migration_accounts: BTreeMap<MemberName, String>,
     /// Who accepts that the migration runs as sysadmin or as [`Access::superuser`], and why; empty: it does not.
@@ -275,7 +260,7 @@ impl Access {
         (!self.application.is_empty() && !self.accept_sysadmin.is_empty()).then_some(&self.application)
     }
 
-    /// Sessions that the minted login may have at once. They are what must be ended when its grant is closed.
+    /// Sessions that the temporary login may have at once. They are what must be ended when its migration attempt is closed.
     pub fn connections(&self) -> u32 {
         self.upgrade_connections.unwrap_or(UPGRADE_CONNECTIONS)
     }
@@ -318,11 +303,11 @@ impl BackupMethod {
     }
 }
 
-/// Known doors: how every login but that of the upgrade is kept out.
+/// How every login but that of the migration is kept out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LockoutMethod {
-    /// A login minted per grant, every other login disabled, sessions killed.
+    /// A temporary login per migration attempt, every other login disabled, sessions killed.
     Login,
     /// SQLite: each grant gets a file of its own, the earlier one is renamed.
     PathPerEpoch,
@@ -357,7 +342,6 @@ pub struct TrialServer {
 /// An administrator's login; the password is a reference, never a value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminLogin {
-    /// Login name.
     pub user: String,
     /// Where the password is found on the executing node.
     pub password: SecretRef,
@@ -370,7 +354,6 @@ pub struct SecretRef(pub String);
 /// A declared principal whose session is tolerated.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Infrastructure {
-    /// Login name.
     pub login: String,
     /// Client address, empty for any.
     pub host: String,
@@ -382,12 +365,9 @@ pub struct Infrastructure {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Parameter {
-    /// Text.
     Text(String),
     /// A list of texts, such as an argument vector.
     List(Vec<String>),
-    /// A whole number.
     Number(i64),
-    /// Yes or no.
     Flag(bool),
 }

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 /// A PostgreSQL role without privileges. If it exists, temporary logins are its members, so that `pg_hba.conf` can admit them alone.
 pub const TEMPORARY_GROUP: &str = "lockkeeper_temporary";
 
-/// Known engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Engine {
@@ -36,15 +35,10 @@ pub enum Instances {
 /// A value of `way_back`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupMethodKind {
-    /// See [`super::BackupMethod::Dump`].
     Dump,
-    /// See [`super::BackupMethod::Copy`].
     Copy,
-    /// See [`super::BackupMethod::Program`].
     Program,
-    /// See [`super::BackupMethod::Snapshot`].
     Snapshot,
-    /// See [`super::BackupMethod::Auto`].
     Auto,
 }
 
@@ -55,7 +49,6 @@ pub struct Capabilities {
     pub key: &'static str,
     /// Its name for people.
     pub title: &'static str,
-    /// Where it is.
     pub instances: Instances,
     /// How clients are locked out.
     pub lockout: LockoutMethod,
@@ -226,7 +219,6 @@ impl Engine {
     /// All of them, in the order in which messages name them.
     pub const ALL: [Self; 5] = [Self::Postgres, Self::Mariadb, Self::Mysql, Self::Sqlserver, Self::Sqlite];
 
-    /// What Lockkeeper can do with it.
     pub const fn capabilities(self) -> &'static Capabilities {
         match self {
             Self::Postgres => &POSTGRES,

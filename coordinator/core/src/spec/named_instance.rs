@@ -12,7 +12,6 @@ const NAME_MAX: usize = 16;
 pub struct NamedInstance<'a> {
     /// Host name or address, without brackets.
     pub host: &'a str,
-    /// The instance's name.
     pub name: &'a str,
     /// Absent: SQL Server Browser knows it.
     pub port: Option<u16>,

@@ -8,16 +8,14 @@ use std::{collections::BTreeSet, fmt};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NoticeKind {
-    /// The rollout halted.
     Halt,
     /// A step is held back: by the maintenance window, changed facts, missing agents.
     Hold,
     /// Something waits for a person's answer.
     Gate,
-    /// A setting has been owed for long.
+    /// A temporary change has stayed unreverted for long.
     #[serde(rename = "owed-age")]
     ChangeAge,
-    /// The rollout is over.
     Done,
     /// Sent by `lockkeeper notify test` to every target, whatever its `on`.
     Test,
@@ -55,9 +53,7 @@ impl fmt::Display for NoticeKind {
 /// One `[[notify]]`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notify {
-    /// Of what.
     pub on: BTreeSet<NoticeKind>,
-    /// Whom.
     pub to: Receiver,
     /// How its server is reached.
     #[serde(default, skip_serializing_if = "NoticeRoute::is_default")]
@@ -87,9 +83,7 @@ pub enum Receiver {
     Run(Vec<String>),
     /// A URL that the notice is posted to as JSON, or a reference to a secret that holds one.
     Webhook(String),
-    /// A room of a chat.
     Chat(Chat),
-    /// Mailboxes.
     Mail(Mail),
 }
 
@@ -101,7 +95,6 @@ pub enum ChatFormat {
     Slack,
     /// A web hook of Microsoft Teams that posts cards.
     Teams,
-    /// A room of Matrix.
     Matrix,
 }
 
@@ -111,10 +104,8 @@ impl ChatFormat {
         [("slack", ChatFormat::Slack), ("teams", ChatFormat::Teams), ("matrix", ChatFormat::Matrix)];
 }
 
-/// A room of a chat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chat {
-    /// What it takes.
     pub format: ChatFormat,
     /// A URL, or a reference to a secret that holds one.
     pub address: String,
@@ -125,9 +116,7 @@ pub struct Chat {
 /// Mailboxes, and the server that takes mail for them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mail {
-    /// Who gets it.
     pub to: Vec<String>,
-    /// Who sends it.
     pub from: String,
     /// `host:port`.
     pub server: String,
@@ -160,7 +149,6 @@ pub enum MailTls {
     Starttls,
     /// TLS from the first byte.
     Implicit,
-    /// No encryption.
     None,
 }
 

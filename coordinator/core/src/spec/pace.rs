@@ -14,7 +14,6 @@ const SILENT_WINDOWS: u32 = 3;
 /// The pace of one release of held requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// Requests at a time.
     pub at_a_time: u64,
     /// The queue at the end of the last window.
     queued: Option<u64>,

@@ -32,13 +32,9 @@ pub struct Publisher {
 /// How another database of the cluster file is reached.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscriber {
-    /// Its server.
     pub instances: Vec<String>,
-    /// Its name there.
     pub name: String,
-    /// Who logs in.
     pub admin: Option<AdminLogin>,
-    /// How connections are encrypted.
     pub tls: Option<DatabaseTls>,
 }
 
@@ -73,7 +69,6 @@ impl ServerSetting {
 }
 
 impl Switched {
-    /// Whether the cluster file says nothing of it.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

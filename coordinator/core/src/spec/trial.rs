@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialSettings {
     /// Starts the new release in place of its service's command; empty: it is not started.
@@ -52,7 +51,6 @@ pub struct TrialService {
 }
 
 impl TrialSettings {
-    /// Whether the cluster file says nothing.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -6,7 +6,6 @@ use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Minutes of a day.
 const DAY: u16 = 24 * 60;
 
 /// A time of day in whole minutes, written `22:00`.
@@ -14,17 +13,15 @@ const DAY: u16 = 24 * 60;
 #[serde(try_from = "String", into = "String")]
 pub struct DayTime(u16);
 
-/// Why a text is not a time of day.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a time of day; allowed: \"00:00\" to \"23:59\"")]
 pub struct DayTimeError(pub String);
 
-/// When a rollout may work before its point of no return; every night the same.
+/// When a rollout may work before its point of no return; every day the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
     /// Name of the time zone in the IANA database, such as `Europe/Vienna`.
     pub tz: String,
-    /// It opens.
     pub start: DayTime,
     /// It closes; on the next day if that is not later than `start`.
     pub end: DayTime,

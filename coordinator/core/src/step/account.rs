@@ -32,7 +32,6 @@ impl AccountQuery {
 /// The answer about a command that would be refused. Agents of 0.5.0 answer about every command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenAccount {
-    /// What was asked.
     pub query: AccountQuery,
     /// The account's name, or else its number.
     pub user: String,

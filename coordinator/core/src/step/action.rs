@@ -31,9 +31,7 @@ pub enum Action {
     Drain(BalancerServer),
     /// Put a member back: out of maintenance into drain, wait until its checks pass, ready.
     Admit(BalancerServer),
-    /// Stop the application on a member.
     StopService(ServiceAction),
-    /// Start the application on a member.
     StartService(ServiceAction),
     /// Prove by the session list that nobody can write.
     ProveNoWriters(DatabaseAction),
@@ -44,15 +42,15 @@ pub enum Action {
     /// Keep every principal out of the database.
     #[serde(rename = "shut-door")]
     LockOut(DatabaseAction),
-    /// The holder makes its secret and answers only a verifier.
+    /// The migrating node creates its secret and answers only a verifier.
     #[serde(rename = "mint-credential")]
     CreateLogin(DatabaseAction),
-    /// Let the grant's holder, and nobody else, in.
+    /// Admit the migrating node, and nobody else.
     #[serde(rename = "admit-holder")]
     AdmitMigration(DatabaseAction),
     /// Run the one upgrade attempt this grant allows.
     UpgradeDatabase(UpgradeDatabase),
-    /// Take the holder's way in away again and prove it.
+    /// Revoke the migrating node's access, and verify that.
     CloseGrant(DatabaseAction),
     /// Give back the ways in that `LockOut` took.
     #[serde(rename = "open-door")]
@@ -72,7 +70,7 @@ pub enum Action {
     MaintenanceOff(MaintenanceServer),
     /// Copy files that all members share into a new directory, once, and compare every file's hash.
     CopyFiles(CopyFiles),
-    /// Change a setting for as long as the rollout lasts; what it was is owed.
+    /// Change a setting for as long as the rollout lasts; its old value is restored afterwards.
     ChangeSetting(Setting),
     /// Put a setting back to what it was.
     RestoreSetting(Setting),
@@ -83,7 +81,6 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether it reboots its host.
     pub const fn reboots(&self) -> bool {
         matches!(self, Action::Run(RunCommand { reboot: Some(_), .. }))
     }
@@ -110,7 +107,6 @@ impl Action {
     }
 }
 
-/// See [`Action::StageRelease`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StageRelease {
     /// Directory the release is copied from, or the archive of an `assembly`; empty when the operator staged it and only the hashes
@@ -118,7 +114,6 @@ pub struct StageRelease {
     pub source: String,
     /// The release directory to make or compare; never one that is in use.
     pub directory: String,
-    /// The release.
     pub version: Version,
     /// Tree hash that every member must have; empty: only equality among members is asked.
     pub tree: String,
@@ -133,14 +128,12 @@ pub struct StageRelease {
     pub assembly: Option<Box<super::assembly::Assembly>>,
 }
 
-/// See [`Action::SwitchRelease`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwitchRelease {
     /// The link that names the release in use.
     pub link: String,
     /// The release directory it shall name.
     pub directory: String,
-    /// The release.
     pub version: Version,
     /// Paths in a release directory that are the site's, and move to the one in use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -155,7 +148,6 @@ pub struct SwitchRelease {
 pub struct BalancerServer {
     /// Which balancer; its socket is in the plan's targets.
     pub balancer: BalancerName,
-    /// Which member.
     pub member: MemberName,
     /// The server's name in the backend.
     pub server: String,
@@ -166,18 +158,15 @@ pub struct BalancerServer {
 /// The server of a balancer that answers users while no member does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceServer {
-    /// Which balancer.
     pub balancer: BalancerName,
     /// The server's name in the backend.
     pub server: String,
 }
 
-/// See [`Action::StopService`] and [`Action::StartService`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceAction {
     /// Whose application; one service a member in this profile format.
     pub member: MemberName,
-    /// How it is worked.
     pub service: ServiceSpec,
     /// Version it shall have when started.
     pub version: Version,
@@ -189,7 +178,6 @@ pub struct ServiceAction {
 pub enum ServiceSpec {
     /// The agent starts it in a session of its own and keeps pid and start time.
     Process {
-        /// What to start.
         command: CommandSpec,
         /// Where its output goes (appended).
         log: String,
@@ -222,7 +210,6 @@ pub enum ServiceSpec {
     },
     /// Services of a Docker Compose project.
     Compose {
-        /// Which.
         project: crate::compose::Project,
         /// How long a stop or a start may take.
         wait: Millis,
@@ -238,7 +225,6 @@ pub struct WindowsService {
     pub appcmd: Vec<String>,
     /// Sites: stopped first, started last.
     pub sites: Vec<String>,
-    /// Application pools.
     pub pools: Vec<String>,
     /// Services by their key names: stopped last, started first.
     pub services: Vec<String>,
@@ -252,16 +238,13 @@ pub struct WindowsService {
 /// An action on one database; the connection is in the plan's targets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseAction {
-    /// Which database.
     pub database: DatabaseName,
     /// Name of the backup set, unique per rollout.
     pub set: String,
 }
 
-/// See [`Action::UpgradeDatabase`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeDatabase {
-    /// Which database.
     pub database: DatabaseName,
     /// The vendor's tool.
     pub command: CommandSpec,
@@ -307,20 +290,17 @@ impl UpgradeDatabase {
     }
 }
 
-/// How the upgrade tool is told the login that was minted for it.
+/// How the upgrade tool is told its temporary login.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum CredentialDelivery {
-    /// Not at all: only with a door that needs none.
+    /// Not at all: only with a lockout method that needs none.
     None,
     /// In the environment: name of variable -> text with `{credential.*}` placeholders.
-    Environment {
-        /// Variables.
-        variables: BTreeMap<String, String>,
-    },
+    Environment { variables: BTreeMap<String, String> },
     /// In a file made from a template, mode 0600, removed when the grant is closed; `{credential.file}` is its path.
     FileTemplate {
-        /// The template on the holder's disk, with `{credential.user}` and `{credential.password}`.
+        /// The template on the migrating node's disk, with `{credential.user}` and `{credential.password}`.
         template: String,
     },
     /// In the application's own configuration: the tool runs like its unit, and sees the temporary login in place of the application's.
@@ -336,7 +316,7 @@ pub enum CredentialDelivery {
     },
 }
 
-/// The judge probe: reads the schema's version. It says whether an upgrade is finished, not whether one was begun.
+/// Reads the schema's version. It says whether an upgrade is finished, not whether one was begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchemaProbe {
     /// SQL that answers one value; empty: see [`super::fingerprint`].
@@ -350,21 +330,16 @@ pub struct SchemaProbe {
     pub may_stay: bool,
 }
 
-/// See [`Action::CheckSchema`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckSchema {
-    /// Which database.
     pub database: DatabaseName,
     /// Proven only by the value after the upgrade; a value before it is not known and not asked for.
     pub schema: SchemaProbe,
 }
 
-/// See [`Action::Prove`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prove {
-    /// Which member.
     pub member: MemberName,
-    /// All must pass.
     pub probes: Vec<Probe>,
     /// They must pass without a break for this long.
     pub settle: Millis,
@@ -375,10 +350,8 @@ pub struct Prove {
     pub by_hand: Vec<String>,
 }
 
-/// See [`Action::Run`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCommand {
-    /// What to run.
     pub command: CommandSpec,
     /// Proves that it was done; asked before (already done?) and after.
     pub done: Vec<Probe>,
@@ -397,7 +370,6 @@ impl RunCommand {
     }
 }
 
-/// See [`Action::CopyFiles`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyFiles {
     /// The database they belong to: what is in it and what is in them must be of one moment.
@@ -413,7 +385,6 @@ pub struct CopyFiles {
     pub ahead: bool,
 }
 
-/// See [`Action::CleanUp`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CleanUp {
     /// The directory that goes.
@@ -427,34 +398,24 @@ pub struct CleanUp {
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Leftover {
     /// A release that was staged.
-    Release {
-        /// Its version.
-        version: Version,
-    },
+    Release { version: Version },
     /// Files that all members shared.
     Files {
         /// The backup set they were copied with.
         set: String,
     },
-    /// A backup set.
     Backup {
-        /// Its name.
         set: String,
-        /// Of which database.
         database: DatabaseName,
         /// The rollout that took it.
         rollout: RolloutId,
     },
     /// What was written of a backup set that failed.
-    UnfinishedBackup {
-        /// Its name.
-        set: String,
-    },
+    UnfinishedBackup { set: String },
     /// The database that a restore has put aside. [`CleanUp::directory`] only names it.
     Database {
         /// The backup set that took its place.
         set: String,
-        /// Of which database.
         database: DatabaseName,
         /// The rollout that restored.
         rollout: RolloutId,

@@ -21,7 +21,6 @@ macro_rules! kinds {
         pub enum ActionKind { $(#[serde(rename = $word)] $kind,)* }
 
         impl ActionKind {
-            /// Every kind.
             pub const ALL: [ActionKind; [$($word),*].len()] = [$(ActionKind::$kind),*];
 
             /// The word used in profiles, plans, logs and metrics.
@@ -45,7 +44,6 @@ macro_rules! kinds {
         }
 
         impl Action {
-            /// Its kind.
             pub const fn kind(&self) -> ActionKind {
                 match self { $(Action::$kind(_) => ActionKind::$kind,)* }
             }
@@ -96,7 +94,7 @@ kinds! {
     }
     ProveNoWriters(step) = "prove-no-writers" {
         by: Shared, placed_by: Profile, after_recovery: BeforeNoReturn, fencing: Required, repeatable: true,
-        // A stranger's session waits for a person, who needs time to find out who it is.
+        // An unknown client's session waits for a person, who needs time to find out who it is.
         limits: of(MINUTE, HOUR, 1_000),
         needs: vec![Database(step.database.clone()), OnlyMembersWrite(step.database.clone())],
     }

@@ -13,7 +13,7 @@ pub const PLAN_FILE_MAX: usize = 64 << 20;
 /// something that no fourth one mends.
 pub const REGRANTS_MAX: u32 = 3;
 
-/// A command that says no limit: long enough for a service's start script, short enough to be noticed at night.
+/// A command that says no limit: long enough for a service's start script, short enough to be noticed during an upgrade.
 pub const COMMAND: Millis = Millis::from_secs(60);
 
 /// A drain that says no wait: long enough for most requests that are under way.

@@ -29,7 +29,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
     /// Its number; the plan's order for people.
@@ -38,11 +37,8 @@ pub struct Step {
     pub stage: String,
     /// Before, in or after the outage.
     pub phase: Phase,
-    /// What is done.
     pub action: Action,
-    /// To what.
     pub target: Target,
-    /// By whom.
     pub who: Who,
     /// Steps that must be done first.
     pub after: Vec<StepId>,
@@ -63,7 +59,7 @@ pub struct Step {
     pub makes_change: Option<ChangeKey>,
     /// What this step gives back.
     pub settles: Option<ChangeKey>,
-    /// On the way back: taken while this is owed, whatever the step itself gives back.
+    /// In a rollback: runs while this change is unreverted, whatever the step itself reverts.
     #[serde(rename = "while_owed", default, skip_serializing_if = "Option::is_none")]
     pub while_changed: Option<ChangeKey>,
     /// It puts the member's service in the place of a first start that stayed, or takes that one's login away. It is taken only
@@ -83,7 +79,6 @@ pub struct Step {
     pub about: String,
 }
 
-/// Which way a step leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
@@ -125,9 +120,7 @@ pub enum Target {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SharedTarget {
-    /// A balancer.
     Balancer(BalancerName),
-    /// A database.
     Database(DatabaseName),
 }
 
@@ -196,18 +189,16 @@ impl Target {
     }
 }
 
-/// Which agent does a step.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Who {
-    /// This member's agent.
     Member(MemberName),
     /// The committed executor of the step's shared target.
     Executor,
-    /// The committed executor, which must not be the holder of the database's grant unless the plan has no other agent for it.
+    /// The committed executor, which must not be the database's migrating node unless the plan has no other agent for it.
     #[serde(rename = "executor-not-holder")]
     ExecutorNotMigrating,
-    /// The holder of the database's grant, elected when it is due.
+    /// The node that migrates the database, elected when it is due.
     #[serde(rename = "holder")]
     MigratingNode(DatabaseName),
 }

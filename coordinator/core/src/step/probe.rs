@@ -13,7 +13,6 @@ pub enum Probe {
     Http {
         /// `http://` or `https://` URL.
         url: String,
-        /// Expected status.
         status: u16,
         /// Text the body must contain; empty: any.
         contains: String,
@@ -36,7 +35,6 @@ pub enum Probe {
     },
     /// A query answers one expected value.
     Sql {
-        /// Which database.
         database: DatabaseName,
         /// SQL that answers one value.
         query: String,
@@ -45,14 +43,12 @@ pub enum Probe {
     },
     /// A command ends well and its output contains a text.
     Command {
-        /// What to run.
         command: CommandSpec,
         /// Text stdout must contain; empty: any.
         contains: String,
     },
     /// The log since this attempt's start holds what it must and nothing it must not.
     Log {
-        /// The file.
         file: String,
         /// Regular expressions, each must match some line.
         must: Vec<String>,
@@ -64,7 +60,6 @@ pub enum Probe {
     },
     /// A properties file (`key = value`, `key: value`) says what it shall say.
     Settings {
-        /// The file.
         file: String,
         /// Key -> expected value.
         values: BTreeMap<String, String>,
@@ -88,12 +83,11 @@ pub struct Https {
 }
 
 impl Https {
-    /// Whether nothing is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
-    /// That of the first HTTP probe.
+    /// The settings of the first HTTP probe.
     pub fn of(probes: &[Probe]) -> Self {
         let own =
             |probe: &Probe| if let Probe::Http { https, .. } = probe { Some(https.clone()) } else { None };
@@ -101,7 +95,6 @@ impl Https {
     }
 }
 
-/// Whether a URL's scheme is HTTPS.
 pub fn is_https(url: &str) -> bool {
     url.split_once("://").is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
 }

@@ -3,7 +3,6 @@
 use super::Deadline;
 use crate::time::Millis;
 
-/// See [`ActionKind::properties`](super::ActionKind::properties).
 #[derive(Debug, Clone, Copy)]
 pub struct Properties {
     /// Who carries it out.
@@ -20,7 +19,6 @@ pub struct Properties {
     pub limits: (Deadline, Millis),
 }
 
-/// See [`Properties::by`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Performer {
     /// Each member, on its own host.
@@ -37,7 +35,6 @@ pub enum Performer {
     BesideMigrator,
 }
 
-/// See [`Properties::placed_by`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlacedBy {
     /// A profile names it.
@@ -46,7 +43,6 @@ pub enum PlacedBy {
     Planner,
 }
 
-/// See [`Properties::after_recovery`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterRecovery {
     /// Its effect lasts, or later steps have built on it.
@@ -63,7 +59,6 @@ pub enum AfterRecovery {
     BeforeNoReturn,
 }
 
-/// See [`Properties::fencing`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fencing {
     /// Not at all: nobody outside its host sees the action.

@@ -12,7 +12,6 @@ pub const NOTE: &str = "note: ";
 /// The change from one version to another on one member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Release {
-    /// How it is installed.
     pub kind: ReleaseKind,
     /// Lockkeeper's own directory, with a subdirectory for each version that it keeps.
     pub store: String,
@@ -22,21 +21,17 @@ pub struct Release {
     pub replaces: Version,
 }
 
-/// See [`Release::kind`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReleaseKind {
     /// A directory or file at a fixed path.
     InPlace(InPlace),
-    /// Debian packages.
     Deb(Packages),
-    /// RPM packages.
     Rpm(Packages),
     /// A container image that a unit or a Compose project runs.
     Image(Image),
 }
 
-/// See [`ReleaseKind::InPlace`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct InPlace {
     /// The installation.
@@ -56,7 +51,6 @@ pub struct InPlace {
     pub own: Vec<String>,
 }
 
-/// See [`ReleaseKind::Deb`] and [`ReleaseKind::Rpm`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Packages {
     /// The application's packages, which have a [`shared_version`].
@@ -67,7 +61,6 @@ pub struct Packages {
     pub migration: Vec<String>,
 }
 
-/// See [`ReleaseKind::Image`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Image {
     /// `podman` or `docker`.

@@ -33,12 +33,9 @@ pub struct Setting {
     pub built_in: Option<BuiltInSetting>,
 }
 
-/// See [`Setting::built_in`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuiltInSetting {
-    /// Whose it is.
     pub database: DatabaseName,
-    /// What is switched.
     pub setting: ServerSetting,
     /// The application's version when it is back.
     pub version: Version,

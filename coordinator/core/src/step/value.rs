@@ -5,11 +5,11 @@ use crate::ids::DatabaseName;
 /// What such a text says of a database. The log keeps the names, so they never change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StepValue {
-    /// File of a database without a server, as its holder opens it.
+    /// File of a database without a server, as the migrating node opens it.
     Path,
-    /// What the server checks the holder's secret by.
+    /// What the server checks the migrating node's secret by.
     Verifier,
-    /// The holder's login.
+    /// The migrating node's login.
     Login,
     /// Directory of the backup set.
     BackupSet,
@@ -25,7 +25,7 @@ pub enum StepValue {
     NotRestored,
     /// Hash of what was copied to this directory.
     Files(String),
-    /// Where the writes stood when the door was reopened.
+    /// Where the writes stood when the database was unlocked.
     OpenedMark,
     /// The same without the exempt tables, and which those are.
     OpenedNotExempt,
@@ -35,7 +35,7 @@ pub enum StepValue {
     MigratedMark,
     /// Whether anybody but the migration has written during the lockout, as JSON.
     OtherWrites,
-    /// Rows written since the door was reopened: a number, or another word when they cannot be counted.
+    /// Rows written since the database was unlocked: a number, or another word when they cannot be counted.
     Loss,
     /// The same without the exempt tables.
     LossNotExempt,

@@ -13,20 +13,12 @@ pub use v1::{
     encode_snapshot, encode_state, shown_rejection,
 };
 
-/// Why bytes are not what they should be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoredError {
-    /// Nothing there.
     #[error("LK3201: empty, expected a version byte")]
     Empty,
-    /// Written by a newer build, or not by us.
     #[error("LK3202: format version {found}, this release supports up to {known}")]
-    Version {
-        /// What was found.
-        found: u8,
-        /// Highest known.
-        known: u8,
-    },
+    Version { found: u8, known: u8 },
     /// The bytes do not decode.
     #[error("LK3203: {what} does not decode: {detail}")]
     Malformed {

@@ -23,7 +23,6 @@ const BUILT: [&str; 12] = [
     "venv",
 ];
 
-/// The result of [`carry`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Carried {
     /// Files and whole directories that take the place of whatever the new release has there.

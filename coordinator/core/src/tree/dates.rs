@@ -18,7 +18,6 @@ const BUILDING: Duration = Duration::from_secs(3600);
 /// A tree, and when its entries were created on this host, if the file system knows that.
 #[derive(Debug, Clone, Default)]
 pub struct Dated {
-    /// The tree.
     pub tree: Tree,
     /// Since 1970.
     pub created: BTreeMap<Name, Duration>,

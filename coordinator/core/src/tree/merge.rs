@@ -12,7 +12,6 @@ const SET_ID_BITS: u32 = 0o6000;
 /// Marks a directory that Tomcat has unpacked from an archive.
 pub(super) const UNPACKED: &[u8] = b"META-INF/war-tracker";
 
-/// The result of [`merge`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Merged {
     /// What to do to the live tree.

@@ -27,10 +27,8 @@ pub type Tree = BTreeMap<Name, TreeEntry>;
 /// The paths that change, and the directories above them.
 pub type TreeChange = BTreeMap<Name, Edit>;
 
-/// What a path holds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Content {
-    /// A directory.
     Directory,
     /// A file, by its BLAKE3 hash.
     File([u8; 32]),
@@ -43,7 +41,6 @@ pub enum Content {
 /// One file, directory or link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeEntry {
-    /// What it holds.
     pub content: Content,
     /// Its user's number.
     pub owner: u32,
@@ -58,7 +55,6 @@ pub struct TreeEntry {
 }
 
 impl TreeEntry {
-    /// Whether it is a directory.
     pub fn is_directory(&self) -> bool {
         self.content == Content::Directory
     }
@@ -67,9 +63,7 @@ impl TreeEntry {
 /// One path before and after a change; none where it does not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edit {
-    /// Before.
     pub old: Option<TreeEntry>,
-    /// After.
     pub new: Option<TreeEntry>,
 }
 

@@ -9,7 +9,6 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
     /// Operators and admins, who read everything.
@@ -19,7 +18,6 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// To which a role belongs.
     pub const fn of(role: Role) -> Self {
         if role.may(Right::Operate) { Self::Operators } else { Self::Others }
     }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 /// `audit show --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// The group; empty before `init`.

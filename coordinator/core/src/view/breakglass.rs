@@ -1,5 +1,5 @@
-//! What one node knows, for a person who has to act without Lockkeeper: how things stand, what is owed, and in which
-//! order it is given back by hand.
+//! What one node knows, for a person who has to act without Lockkeeper: how things stand, which temporary changes are
+//! open, and in which order they are reverted by hand.
 //!
 //! Knows the order and the captured values. The words of vendors come from [`Hands`], because no product is known here.
 
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 pub trait Hands {
     /// Lines that do an action; with the captured value to give back, if it settles something.
     fn act(&self, plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String>;
-    /// Lines that keep the holder of a grant out.
+    /// Lines that lock the migrating node out.
     fn lock_out_migration(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String>;
     /// Lines that stop what this step of this rollout has left running.
     fn stop_unit(&self, rollout: RolloutId, step: StepId) -> Vec<String>;
@@ -51,20 +51,15 @@ pub struct Sheet {
     /// Members that are left out: their applications must stay off.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub excluded: BTreeMap<MemberName, Exclusion>,
-    /// The active rollout.
     pub rollout: Option<RolloutSheet>,
 }
 
-/// The active rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutSheet {
-    /// Its id.
     pub id: u64,
     /// Its plan's hash.
     pub plan: String,
-    /// From this version.
     pub from: String,
-    /// To this one.
     pub to: String,
     /// As in `status`.
     pub state: RolloutState,
@@ -81,33 +76,28 @@ pub struct RolloutSheet {
     /// Everything that may have to be given back.
     #[serde(rename = "owed")]
     pub temporary_changes: Vec<ChangeSheet>,
-    /// The way back, in order. After the point of no return only behind a restore of the whole set.
+    /// The rollback, in order. After the point of no return only after a restore of the whole backup.
     pub back: Vec<HandStep>,
     /// The rest of the way forward, in order.
     pub forward: Vec<HandStep>,
-    /// Backup sets.
     pub backups: Vec<BackupSheet>,
 }
 
-/// A grant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantSheet {
-    /// Of which database.
     pub database: String,
-    /// The holder.
+    /// The migrating node.
     pub member: String,
-    /// Its token.
     pub token: String,
     /// `open`, `closing`, `closed`.
     pub state: String,
-    /// Keeps the holder out; empty for a closed grant.
+    /// Locks the migrating node out; empty for a closed attempt.
     pub hold_out: Vec<String>,
 }
 
-/// One owed setting.
+/// One temporary change that may have to be reverted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSheet {
-    /// Which.
     pub key: String,
     /// The value before.
     pub captured: String,
@@ -119,7 +109,6 @@ pub struct ChangeSheet {
     pub state: ChangeState,
 }
 
-/// One step by hand.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandStep {
     /// The plan's number.
@@ -128,16 +117,14 @@ pub struct HandStep {
     pub what: String,
     /// On whose host.
     pub on: String,
-    /// The owed setting that it gives back.
+    /// The temporary change that it reverts.
     pub settles: Option<String>,
     /// For a shell there.
     pub lines: Vec<String>,
 }
 
-/// One backup set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSheet {
-    /// Of which database.
     pub database: String,
     /// Its directory.
     pub set: String,
@@ -151,7 +138,6 @@ pub struct BackupSheet {
     pub lines: Vec<String>,
 }
 
-/// The sheet.
 pub fn breakglass(known: KnownLog<'_>, hands: &dyn Hands) -> Sheet {
     let committed = known.committed;
     // A rollout that began or ended in the uncertain part is shown as well: too much is seen, never too little.
@@ -189,7 +175,7 @@ fn sheet(known: KnownLog<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSh
     let reverts =
         plan.undo.iter().filter_map(|step| captured(&step.settles).map(|value| hand(step, Some(value))));
     let back = plan.restore.iter().filter(switches).map(|step| hand(step, None)).chain(reverts).collect();
-    // By hand the tool enters by a way of its own, also where Lockkeeper had let the holder in.
+    // By hand the tool enters by a way of its own, also where Lockkeeper had admitted the migrating node.
     let is_left = |step: &Step| !rollout.is_settled(step.id);
     let lets_in = |step: &Step| {
         let upgrades = |s: &&Step| s.action.kind() == ActionKind::UpgradeDatabase && s.target == step.target;
@@ -255,7 +241,7 @@ fn end_stay(rollout: &Rollout, hands: &dyn Hands) -> Vec<String> {
     [vec![format!("# first on {}:", grant.member)], stop, vec!["# then here:".to_owned()], out].concat()
 }
 
-/// Owed by what is certain or by what this node holds beyond.
+/// Changes that are unreverted in the committed state, or with the entries that this node has beyond it.
 fn change_sheets(known: KnownLog<'_>, rollout: &Rollout) -> Vec<ChangeSheet> {
     let of = |state: &State, key: &ChangeKey| {
         let same = state.rollout.as_ref().filter(|r| r.id == rollout.id)?;

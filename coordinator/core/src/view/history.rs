@@ -17,17 +17,14 @@ use serde::{Deserialize, Serialize};
 /// `history --json`: finished rollouts and the active one, oldest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HistoryView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Rollouts with their events.
     pub rollouts: Vec<HistoryRollout>,
 }
 
-/// One rollout of the history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HistoryRollout {
-    /// The rollout.
     #[serde(flatten)]
     pub rollout: RolloutView,
     /// What happened, oldest first.
@@ -41,7 +38,7 @@ pub struct HistoryRollout {
     /// Who had the old state restored, and what was given up for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreView>,
-    /// Members, balancers and strangers that it went on without.
+    /// Members, balancers and unknown clients that it went on without.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutView>,
     /// What its steps took, once it is completed: the content of a timings file.
@@ -61,9 +58,7 @@ pub struct HistoryRollout {
 /// A signature under a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalView {
-    /// Who.
     pub by: String,
-    /// In which role.
     pub role: String,
     /// Ticket or reason.
     pub reference: String,
@@ -89,9 +84,7 @@ impl From<&Approval> for ApprovalView {
 /// A person's decision to restore the old state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreView {
-    /// Who.
     pub by: String,
-    /// Why.
     pub reason: String,
     /// When, log time.
     pub at: u64,
@@ -104,22 +97,17 @@ pub struct RestoreView {
 pub struct LeftOutView {
     /// A member, a balancer or an address.
     pub what: String,
-    /// By whose word.
     pub by: String,
-    /// Why.
     pub reason: String,
     /// When, log time.
     pub at: u64,
 }
 
-/// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventView {
-    /// Log index.
     pub index: u64,
     /// Log time, unix ms.
     pub time: LogTime,
-    /// Step, if one.
     pub step: Option<u32>,
     pub text: String,
     /// Whether it only tells how work is distributed.

@@ -1,4 +1,4 @@
-//! The night as lanes: what each member was doing when, by the log's clock. Knows no drawing.
+//! A rollout as lanes: what each member was doing when, by the log's clock. Knows no drawing.
 
 use super::{RolloutView, StepView, picture::concerns};
 use crate::{plan::ActionKind, view::StepState};
@@ -12,20 +12,17 @@ pub enum Doing {
     Serving,
     /// Is taken out of the balancer, or is out and runs.
     Draining,
-    /// Does not run.
     Stopped,
     /// Upgrades a database.
     Upgrading,
-    /// Is being started.
     Starting,
     /// Runs and is tested, or waits to be let in.
     Proving,
 }
 
-/// One member's night.
+/// One member's part of the rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lane {
-    /// The member.
     pub member: String,
     /// Whether it holds a grant, or held the last one.
     pub upgrader: bool,
@@ -40,7 +37,6 @@ pub struct Span {
     pub from: u64,
     /// To when.
     pub to: u64,
-    /// What.
     pub doing: Doing,
 }
 

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 /// `locks --json`: who holds what.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocksView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Grants and executors of the active rollout.
@@ -29,30 +28,24 @@ pub struct LocksView {
 /// A lock of another tool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForeignLockView {
-    /// In which database.
     pub database: String,
-    /// The lock.
     #[serde(flatten)]
     pub lock: ForeignLock,
 }
 
-/// One lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockView {
     /// `grant`, `executor` or `rollout`.
     pub kind: LockKind,
-    /// On what.
     pub target: String,
-    /// Who.
     #[serde(rename = "holder")]
     pub held_by: String,
     /// Token, where it has one.
     pub token: String,
-    /// State.
     pub state: String,
     /// Since when, log time.
     pub since: u64,
-    /// Whether the holder was heard of lately; none if the source does not know.
+    /// Whether `held_by` was heard of lately; none if the source does not know.
     pub alive: Option<bool>,
 }
 

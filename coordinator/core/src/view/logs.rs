@@ -10,9 +10,7 @@ use serde::{Deserialize, Serialize};
 /// `logs --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogsView {
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Which step.
     pub step: StepId,
     /// Its action and target.
     pub title: String,

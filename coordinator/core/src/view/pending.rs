@@ -15,20 +15,15 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The submitted plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingView {
-    /// Its hash.
     pub plan: PlanHash,
     /// The installed version.
     pub from: Version,
     /// The new one.
     pub to: Version,
-    /// Who submitted it.
     pub by: String,
-    /// When.
     pub at: LogTime,
-    /// How it stands.
     pub state: PendingState,
     /// Why it is withdrawn or outdated, or why an approval does not count; else empty.
     pub reason: String,
@@ -42,7 +37,6 @@ pub struct PendingView {
     pub file: String,
 }
 
-/// How a submitted plan stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PendingState {

@@ -13,7 +13,6 @@ use crate::{
 /// One member as the rollout left it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberPicture {
-    /// Its name.
     pub name: String,
     /// It holds a grant, or held the last one.
     pub upgrader: bool,
@@ -203,7 +202,7 @@ pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
     Some(end.saturating_sub(rollout.outage_began?) + second)
 }
 
-/// How many settings were changed, and how many of them are still owed.
+/// How many settings were changed, and how many of them are still to be reverted.
 pub fn change_counts(rollout: &RolloutView) -> (usize, usize) {
     (
         rollout.temporary_changes.len(),

@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 pub struct RollbackView {
     /// The rollout that is taken back.
     pub rollout: RolloutId,
-    /// Its state now.
     pub state: RolloutState,
     /// When it ended, if it has.
     pub ended: Option<LogTime>,
@@ -32,7 +31,6 @@ pub struct RollbackView {
     pub from: Version,
     /// The version that returns.
     pub to: Version,
-    /// How.
     pub method: Method,
     /// The backups that are restored.
     pub backups: BTreeMap<DatabaseName, BackupView>,
@@ -88,12 +86,10 @@ impl RollbackView {
     }
 }
 
-/// One backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupView {
     /// When it was taken.
     pub taken: LogTime,
-    /// On which host.
     pub host: MemberName,
     /// What a restore of it would lose now.
     pub lost: WrittenRows,

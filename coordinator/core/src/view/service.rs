@@ -24,9 +24,7 @@ pub const SILENT_MS: u64 = 5_000;
 /// What is known of one member besides the rollout's steps.
 #[derive(Debug, Clone, Copy)]
 pub struct Observation<'a> {
-    /// Its name.
     pub name: &'a str,
-    /// Whether it is excluded.
     pub excluded: bool,
     /// Milliseconds since its agent was heard of, if that is known.
     pub silence: Option<u64>,
@@ -41,7 +39,6 @@ impl<'a> From<&'a MemberView> for Observation<'a> {
     }
 }
 
-/// Whether one member serves, or why not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Service {
     /// Its stop has begun. It may be down already.
@@ -52,13 +49,10 @@ pub enum Service {
     Unknown,
     /// It was drained, but the balancer no longer obeys.
     Uncontrolled,
-    /// It serves.
     Serving,
-    /// It is drained.
     Drained,
     /// It has not passed its health check since its start.
     Starting,
-    /// It is stopped.
     Stopped,
     /// It fails its health check.
     Unhealthy,

@@ -6,32 +6,24 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A grant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantView {
-    /// Holder.
+    /// The migrating node.
     pub member: String,
-    /// Token.
     pub token: String,
-    /// Where it stands.
     pub state: AttemptState,
     /// What an attempt that failed or was lost did to the database, once that is determined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<crate::rollout::command::Verdict>,
-    /// Since when.
     pub since: u64,
 }
 
-/// A changed setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeView {
-    /// Which.
     pub key: String,
     /// The captured original value.
     pub captured: String,
-    /// Where it stands.
     pub state: ChangeState,
-    /// Since when.
     pub since: u64,
     /// The step that changed it.
     pub step: u32,

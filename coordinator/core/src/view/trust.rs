@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 /// `operator list --json` and `ca show --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrustView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// Operators that got a certificate from the group, and revoked names.
@@ -27,10 +26,8 @@ pub struct TrustView {
     pub feature_floor: u32,
 }
 
-/// One operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorView {
-    /// Name.
     pub name: String,
     /// The role now; none if the group issued no certificate.
     pub role: Option<String>,
@@ -45,7 +42,6 @@ pub struct OperatorView {
     pub renewable_until: Option<u64>,
 }
 
-/// One authority.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthorityView {
     /// BLAKE3 of the root.
@@ -59,9 +55,7 @@ pub struct AuthorityView {
 pub struct RollOverView {
     /// `trust`, `reissue` or `overlap`.
     pub stage: String,
-    /// Since when.
     pub since: u64,
-    /// Who began it.
     pub by: String,
     /// The new root.
     pub root: String,

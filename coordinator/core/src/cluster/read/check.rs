@@ -1,4 +1,4 @@
-//! Checks of the cluster file as a whole: references, addresses, voters, policies, doors.
+//! Checks of the cluster file as a whole: references, addresses, voters, policies, lockouts.
 
 use super::{
     Draft,
@@ -385,7 +385,7 @@ fn check_migration_accounts(document: &Document<'_>, draft: &Draft, profile: &Pr
     }
 }
 
-/// A login door mints a login; without a way to tell the product nobody could use it.
+/// A lockout by logins creates a temporary login, which is useless unless it can be passed to the product.
 fn credentials(document: &Document<'_>, draft: &Draft, profile: &Profile) {
     let set = |key: &str| {
         draft

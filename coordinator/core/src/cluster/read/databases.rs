@@ -26,7 +26,7 @@ const JOBS_MAX: u32 = 64;
 pub(super) struct ReadDatabase {
     pub(super) spec: DatabaseSpec,
     pub(super) name_at: Range<usize>,
-    /// Where the door is written, or the engine if it is not.
+    /// Where the lockout method is written, or the engine if it is not.
     pub(super) lockout_at: Range<usize>,
     /// Where the administrator is written.
     pub(super) admin_at: Range<usize>,

@@ -9,7 +9,7 @@ use crate::{
 use std::ops::Range;
 
 /// A member that was not heard of for this long counts as lost. Shorter than a few heartbeats would call every
-/// pause a loss; longer than an hour would hide one for a night.
+/// pause a loss; longer than an hour would hide one for a whole upgrade.
 const LOST_AFTER: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;
 
 /// Policies with the places of those that depend on others.

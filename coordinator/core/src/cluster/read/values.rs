@@ -122,7 +122,6 @@ pub(super) fn no_secret(item: &Item<'_>, key: &str, text: &str) -> bool {
     false
 }
 
-/// An absolute path.
 pub(super) fn path(item: &Item<'_>) -> Option<String> {
     let text = item.filled()?;
     if is_absolute(text) {

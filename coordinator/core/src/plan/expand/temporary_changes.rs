@@ -1,4 +1,4 @@
-//! Under which key a step owes something, or gives it back, and on which ways.
+//! The key under which a step records or reverts a temporary change, and in which directions.
 
 use super::{Expansion, Frame};
 use crate::{
@@ -10,8 +10,8 @@ use crate::{
     },
 };
 
-/// Whether a step has a place on a way. What is changed only when the database is upgraded is given back by the restore: the way
-/// back before the point of no return finds it as it was.
+/// Whether a step belongs in a direction. What is changed only when the database is upgraded is reverted by the restore: an
+/// abort before the point of no return finds it as it was.
 pub(super) fn belongs(step: &StepTemplate, way: Direction, profile: &Profile) -> bool {
     let With::Setting(name) = &step.with else { return true };
     let steps = profile.stages.iter().flat_map(|stage| &stage.steps);
@@ -21,8 +21,8 @@ pub(super) fn belongs(step: &StepTemplate, way: Direction, profile: &Profile) ->
     way != Direction::Undo || steps.take_while(|s| s.kind != ActionKind::UpgradeDatabase).any(changes)
 }
 
-/// What an action on a member or a database owes, and what it settles. Those on balancers depend on how their server was
-/// found.
+/// The temporary change that an action on a member or a database makes, and the one that it reverts. Those on balancers
+/// depend on how their server was found.
 pub(super) fn keys(action: &Action, target: &Target) -> (Option<ChangeKey>, Option<ChangeKey>) {
     let key = |what: &str| {
         let place = match target {
@@ -44,7 +44,7 @@ pub(super) fn keys(action: &Action, target: &Target) -> (Option<ChangeKey>, Opti
 }
 
 impl Expansion<'_> {
-    /// What has to be owed still for a step of the way back to be taken, where that is not what it gives back itself.
+    /// The change that must still be unreverted for a rollback step to run, if that is not the one that the step reverts.
     pub(super) fn while_changed(
         &self,
         frame: &Frame<'_>,
@@ -53,12 +53,12 @@ impl Expansion<'_> {
     ) -> Option<ChangeKey> {
         let prepares = matches!(frame.template.kind, ActionKind::Prove | ActionKind::Run);
         let Some(member) = member else {
-            // At a database it is done behind the shut door.
+            // At a database it is done during the lockout.
             let Target::Database(database) = target else { return None };
             return (frame.way == Direction::Undo && prepares).then(|| ChangeKey(format!("{database}/door")));
         };
         if self.rolls_back(frame) {
-            // Owed from before a member is stopped until after it is proven: its place in its first balancer.
+            // Changed from before a member is stopped until after its health check: its place in its first balancer.
             let mut balancers = self.input.cluster.balancers.iter();
             return balancers
                 .find(|(_, spec)| spec.servers.contains_key(member))

@@ -12,7 +12,6 @@ use std::fmt;
 /// One balancer's budget beside the forecast.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HoldForecast {
-    /// The balancer.
     pub balancer: BalancerName,
     /// For how long it holds requests.
     pub budget: Millis,

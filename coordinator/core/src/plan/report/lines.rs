@@ -13,7 +13,6 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The way forward.
 pub(super) fn forward(plan: &Plan) -> Vec<ReportLine> {
     if plan.strategy.cycles_members() {
         return side_by_side(plan, &plan.steps);
@@ -75,7 +74,7 @@ fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     lines
 }
 
-/// A way back.
+/// The lines of a rollback.
 pub(super) fn back(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     side_by_side(plan, steps)
 }

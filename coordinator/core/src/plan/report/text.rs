@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 pub enum Glyphs {
     /// Lines drawn with box characters.
     Unicode,
-    /// Plain ASCII.
     Ascii,
 }
 

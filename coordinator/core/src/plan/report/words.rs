@@ -253,7 +253,6 @@ pub(super) fn times(plan: &Plan) -> Vec<String> {
     plan.bound.rehearsed.iter().map(words).collect()
 }
 
-/// Names of the backup sets.
 pub(super) fn sets(plan: &Plan) -> Vec<String> {
     let set =
         |step: &Step| if let Action::Backup(backup) = &step.action { Some(backup.set.clone()) } else { None };

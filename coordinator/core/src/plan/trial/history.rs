@@ -13,12 +13,10 @@ pub const TRIALS_KEPT: usize = 8;
 pub struct TrialHistory(BTreeMap<DatabaseName, Vec<Trial>>);
 
 impl TrialHistory {
-    /// Whether no trial is known.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Every trial with its database.
     pub fn iter(&self) -> impl Iterator<Item = (&DatabaseName, &Trial)> {
         self.0.iter().flat_map(|(database, trials)| trials.iter().map(move |trial| (database, trial)))
     }

@@ -29,7 +29,6 @@ pub struct LostRows {
     pub more: u64,
 }
 
-/// One table or partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableLoss {
     /// Its name before the migration.
@@ -37,7 +36,6 @@ pub struct TableLoss {
     /// The table of which it is a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_of: Option<String>,
-    /// Rows before the migration.
     pub before: u64,
     /// Rows after it; none if the table is gone.
     pub after: Option<u64>,

@@ -48,7 +48,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For how long a trial tells of the night to come: the data have grown by a few days' work then.
+/// For how long a trial predicts the upgrade: the data have grown by a few days' work then.
 pub const FRESH: Millis = Millis::from_secs(7 * 24 * 3_600);
 
 /// What a host is told of a trial.
@@ -61,10 +61,8 @@ pub enum TrialAsk {
     End,
 }
 
-/// What is tried.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TrialOrder {
-    /// From where to where, and by which profile.
     pub way: TrialWay,
     /// How the databases are reached.
     pub targets: Targets,
@@ -89,25 +87,21 @@ pub struct TrialOrder {
     pub by: String,
 }
 
-/// Which upgrade was tried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialWay {
-    /// Version of the members.
     pub from: Version,
-    /// The version that was wished.
     pub to: Version,
     /// BLAKE3 of the profile.
     pub profile: String,
 }
 
 impl TrialWay {
-    /// The way of a plan.
     pub fn of(plan: &Plan) -> Self {
         Self { from: plan.from.clone(), to: plan.to.clone(), profile: plan.bound.profile_digest.clone() }
     }
 }
 
-/// A part of a trial, named like the step of the night that it stands for.
+/// A part of a trial, named like the step of the upgrade that it stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrialPart {
@@ -141,7 +135,6 @@ impl TrialPart {
 /// One trial of one database. The log and the audit's digests hold its JSON: a new field must be left out where it has its default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
-    /// Which upgrade.
     pub way: TrialWay,
     /// Whose host tried it.
     pub on: MemberName,
@@ -152,7 +145,6 @@ pub struct Trial {
     pub began: LogTime,
     /// What is being done, or was when it ended.
     pub part: TrialPart,
-    /// What each part took.
     pub took: BTreeMap<TrialPart, Millis>,
     /// Size of the live database.
     pub bytes: u64,
@@ -173,12 +165,10 @@ pub struct Trial {
     pub report: TrialReport,
 }
 
-/// How a trial ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialEnd {
     /// When, by the host's clock.
     pub at: LogTime,
-    /// What came of it.
     pub verdict: TrialVerdict,
     /// What was seen, for people.
     pub told: String,
@@ -222,13 +212,12 @@ impl TrialOrder {
     }
 }
 
-/// What came of a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrialVerdict {
     /// The copy was upgraded.
     Succeeded,
-    /// The night would have failed too.
+    /// The upgrade would have failed too.
     Failed,
     /// Inconclusive: it was broken off, or the sandbox or the copy may be the cause of its failure.
     Open,
@@ -246,7 +235,7 @@ impl TrialVerdict {
 }
 
 impl Trial {
-    /// All that the night will have to do again.
+    /// All that the upgrade will have to do again.
     pub fn whole(&self) -> Millis {
         Millis(self.took.values().map(|took| took.0).sum())
     }
@@ -369,12 +358,7 @@ pub enum TrialObjection {
     /// One has not ended on this member.
     UnderWay(MemberName),
     /// The one that decides has failed.
-    Failed {
-        /// Where.
-        on: MemberName,
-        /// How.
-        told: String,
-    },
+    Failed { on: MemberName, told: String },
     /// One must have passed.
     NonePassed,
 }
@@ -392,7 +376,7 @@ pub fn against(
         if let Some(trial) = trials.under_way(database) {
             return Some(TrialObjection::UnderWay(trial.on.clone()));
         }
-        // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
+        // The upgrade does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
         let backup_method = plan.targets.databases.get(database).map(|spec| &spec.backup_method);
         let program = backup_method.filter(|backup_method| matches!(backup_method, BackupMethod::Program(_)));
         let trial = trials.deciding(database, &way, now).filter(|trial| !trial.is_outdated(plan));
@@ -415,7 +399,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let database = &database;
         estimate::put_on(plan, trial);
         let backup_method = plan.targets.databases.get(database).map(|spec| spec.backup_method.clone());
-        // Else the night makes its backup in another way than the trial, or at another speed.
+        // Else the upgrade makes its backup in another way than the trial, or at another speed.
         let alike = backup_method.as_ref().is_some_and(BackupMethod::is_dump)
             && matches!(
                 trial.backup_method,
@@ -464,7 +448,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
     lines
 }
 
-/// The steps of the night that a part of a trial stands for.
+/// The steps of the upgrade that a part of a trial stands for.
 fn steps_for<'p>(plan: &'p mut Plan, database: &DatabaseName, part: TrialPart) -> Vec<&'p mut Step> {
     let target = Target::Database(database.clone());
     plan.steps

@@ -10,7 +10,6 @@ const NEVER_SLOW: Millis = Millis::from_secs(10);
 /// One page. A status is that after the redirects, and none if there was no HTTP response.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PageStatus {
-    /// Its path.
     pub path: String,
     /// From the running release.
     pub old: Option<u16>,
@@ -39,7 +38,6 @@ pub struct PageDetail {
     pub missing: u32,
 }
 
-/// How a page that worked has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PageFault {
     /// It gets an error, or no answer.
@@ -93,12 +91,10 @@ impl PageStatus {
         }
     }
 
-    /// Whether it has a fault.
     pub fn is_broken(&self) -> bool {
         self.fault().is_some()
     }
 
-    /// One line.
     pub fn text(&self) -> String {
         let word = |status: Option<u16>| {
             status.map_or_else(|| "no response".to_owned(), |status| status.to_string())

@@ -11,7 +11,6 @@ const TEXT_MAX: usize = 400;
 /// Bytes of paths that it keeps, as JSON. They must also fit into one argument of a command.
 const PATH_BYTES_MAX: usize = 48 << 10;
 
-/// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialReport {
     /// The tree hash of the staged release that was tried; empty if it was not staged.
@@ -81,7 +80,6 @@ pub struct TrialReport {
     pub backup: Option<BackupChoice>,
 }
 
-/// See [`TrialReport::backup`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupChoice {
@@ -98,13 +96,9 @@ pub enum BackupChoice {
         tables: CopiedTables,
     },
     /// Neither is possible or worthwhile.
-    Dump {
-        /// Why.
-        reason: String,
-    },
+    Dump { reason: String },
 }
 
-/// See [`BackupChoice::Tablespaces`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiedTables {
     /// The executor on the server's host.
@@ -162,7 +156,6 @@ impl WrittenFiles {
     }
 }
 
-/// See [`TrialReport::start`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StartState {
@@ -204,7 +197,6 @@ impl SchemaChange {
 /// The tables of a copy at one moment, by name.
 pub type Outline = BTreeMap<String, TableOutline>;
 
-/// One table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TableOutline {
     /// Definitions of columns and indexes, by kind and name.

@@ -19,7 +19,6 @@ const POOLER_PORT: u16 = 6432;
 /// The sandbox is thrown away, so nothing in it needs time to stop.
 const STOP_WAIT: Millis = Millis(200);
 
-/// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TrialSetup {
     /// See [`super::TrialReport::release`].
@@ -54,9 +53,7 @@ pub struct TrialSetup {
 pub struct TrialStart {
     /// Links that are switched before it.
     pub switches: Vec<SwitchRelease>,
-    /// The member's service.
     pub service: ServiceSpec,
-    /// Its health check.
     pub until: Until,
     /// How long that may take to pass.
     pub within: Millis,

@@ -34,7 +34,6 @@ impl Plan {
 }
 
 impl Trial {
-    /// Whether it has passed.
     pub fn passed(&self) -> bool {
         self.end.as_ref().is_some_and(|end| end.verdict == TrialVerdict::Succeeded)
     }

@@ -188,7 +188,7 @@ fn each_thing_that_is_wrong_is_one_finding_with_its_remedy() {
         let view = seen(&state, &looks, false);
         assert!(view.findings.iter().all(|f| !f.remedy.is_empty()), "{view:?}");
     }
-    // Within the time of the question, a clock is right; a member's own sessions and local ones are no strangers.
+    // Within the time of the question, a clock is right; a member's own sessions and local ones are not unknown clients.
     for good in
         [but(&well, "n2", clock(NOW + 2_400)), written(&member), written("local"), everyone_sees("ready")]
     {

@@ -16,7 +16,6 @@ use crate::{
     view::Sighting,
 };
 
-/// The plan of the sample cluster.
 fn plan() -> Plan {
     planned(SAMPLE).0
 }

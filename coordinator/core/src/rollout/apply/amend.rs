@@ -20,7 +20,7 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// Failed steps are tried again by the new text. What is owed, granted and done stays.
+/// Failed steps are tried again by the new text. Temporary changes, migration attempts and finished steps stay.
 pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<RolloutId, Rejection> {
     let by = at.actor(Right::Operate)?;
     check_plan(plan)?;
@@ -50,7 +50,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
             (database.clone(), steps.map(|record| record.phase.clone()).collect())
         })
         .collect();
-    // The ways back are new ones, unless one has begun. Their attempts are counted on: an agent remembers each by its number.
+    // The rollbacks are new ones, unless one has begun. Their attempts are counted on: an agent remembers each by its number.
     let count = plan.every_step().count();
     rollout.steps.retain(|id, _| usize::try_from(id.0).is_ok_and(|number| number <= count));
     let goes_forward = rollout.way() == crate::plan::Direction::Forward;

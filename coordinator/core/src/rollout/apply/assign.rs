@@ -75,7 +75,7 @@ pub(super) fn assign(
     Ok(())
 }
 
-/// Taking a grant away needs no permission and no order: it only ever shuts further.
+/// Closing a migration attempt needs no permission and no order: it only ever tightens the lockout.
 pub(in crate::rollout) fn is_shutting(rollout: &Rollout, step: &Step) -> bool {
     step.action.kind() == ActionKind::CloseGrant
         && step

@@ -159,7 +159,7 @@ pub(super) fn halt(
         && let Some(grant) = rollout.grants.get_mut(database)
         && grant.state == GrantState::Open
     {
-        // The door is shut on a lost holder at once.
+        // A lost migrating node is locked out at once.
         grant.state = GrantState::Closing;
         grant.lost = true;
     }

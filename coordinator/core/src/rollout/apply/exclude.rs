@@ -1,8 +1,8 @@
-//! Going on without a member that cannot come back, and permitting that a stranger's sessions are ended.
+//! Going on without a member that cannot come back, and permitting that an unknown client's sessions are ended.
 //!
-//! Its own steps are not taken any more, and nothing lets it in. What keeps it out still happens, and what it is owed
-//! is answered for by the name of whoever left it out. That it runs nowhere is not believed: the proof that nobody
-//! writes looks for its sessions like for anybody's.
+//! Its own steps are not taken any more, and nothing lets it in. What keeps it out still happens, and its temporary
+//! changes are accepted in the name of whoever left it out. That it runs nowhere is not believed: the check that
+//! nobody writes looks for its sessions like for anybody's.
 
 use super::{At, active, control::go_on_as_decided, grant::upgrade_step};
 use crate::{
@@ -178,7 +178,7 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
             SharedTarget::Database(database)
                 if is_to_be_upgraded(rollout, database) && plan.policy.sole_agent(database).is_none() =>
             {
-                // Whoever upgrades it cannot work its door.
+                // Whoever upgrades it cannot manage its lockout.
                 let may = plan.policy.upgraders.get(database).map(Vec::as_slice).unwrap_or_default();
                 others.any(|executor| may.iter().filter(stays).any(|upgrader| upgrader != executor))
             }
@@ -191,7 +191,7 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
     if let Some(database) = sets_of(rollout, member).into_iter().next().cloned() {
         match rollout.way() {
             Direction::Restore => return Err(no(member, Cause::StoresNeededBackup { database })),
-            // Before the point of no return another set is taken, and no way back before it needs one.
+            // Before the point of no return another backup is taken, and an abort needs none.
             Direction::Forward if rollout.no_return().is_some() && alone => {
                 return Err(no(member, Cause::StoresOnlyBackup { database }));
             }
@@ -272,7 +272,7 @@ fn version_of<'a>(rollout: &'a Rollout, member: &MemberName) -> Option<&'a Versi
             && about(step) == Some(member)
             && rollout.is_done(step.id)
     };
-    // The last switch counts: on a way back there is another one.
+    // The last switch counts: in a rollback there is another one.
     match rollout.plan.every_step().filter(switched).last().map(|step| &step.action) {
         Some(Action::SwitchRelease(switch)) => Some(&switch.version),
         Some(_) | None => rollout.plan.bound.members.get(member).map(|bound| &bound.version),

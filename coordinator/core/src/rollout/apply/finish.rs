@@ -1,4 +1,4 @@
-//! Closing a rollout: only when every step is settled and nothing is owed.
+//! Closing a rollout: only when every step is settled and no temporary change is left to revert.
 
 use super::{At, active_is};
 use crate::{

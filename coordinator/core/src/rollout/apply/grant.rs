@@ -72,7 +72,7 @@ pub(super) fn elect(
     };
     rollout.grants.insert(database.clone(), grant);
     rollout.successors.remove(database);
-    // What an earlier grant left is no judgement of what this one leaves.
+    // The schema that an earlier attempt left says nothing about this one.
     rollout.outputs.remove(&StepValue::SchemaFound.of(database));
     rollout.note(at, None, EventKind::Elected { member: member.clone(), database: database.clone(), token });
     Ok(())
@@ -110,8 +110,8 @@ pub(super) fn close_in_halt(rollout: &mut Rollout) {
     }
 }
 
-/// The holder is proven out. If the upgrade is not done, the steps of the grant start anew with the next one, and
-/// an attempt whose holder was lost gets its verdict.
+/// The migrating node is verified to be locked out. If the migration is not done, its steps start again with the
+/// next attempt, and an attempt whose node was lost gets its verdict.
 pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName) {
     if let Some(grant) = rollout.grants.get_mut(database) {
         grant.state = GrantState::Closed;
@@ -152,7 +152,7 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
                 };
             }
             StepPhase::Failed { member, token, at, code, text, verdict: old } => {
-                // What was read after the holder was proven out is the last word, if anything was read.
+                // What was read after the migrating node was locked out decides, if anything was read.
                 let verdict = if schema_found.is_some() { Some(verdict) } else { old.or(Some(verdict)) };
                 record.phase = StepPhase::Failed { member, token, at, code, text, verdict };
             }
@@ -205,8 +205,8 @@ pub(super) fn renewed(
     Err(text::restored_differently(at.typed, database, read, &before))
 }
 
-/// Whether the tool was never started and nothing else can tell: without a value before, the judge does not know
-/// `untouched`.
+/// Whether the tool was never started and nothing else can tell: without a value before, the schema check never
+/// says `untouched`.
 fn never_begun(rollout: &Rollout, upgrade: &Step) -> bool {
     !rollout.is_tried(upgrade.id)
         && matches!(&upgrade.action, Action::UpgradeDatabase(action) if action.schema.before.is_empty())
@@ -230,7 +230,7 @@ pub(super) fn begin_anew(rollout: &mut Rollout, database: &DatabaseName) {
     }
 }
 
-/// The judge: what a schema's version means. Without a known value it never says anything but `touched`.
+/// What a schema's version means. Without a known value it never says anything but `touched`.
 pub fn schema_verdict(schema: &SchemaProbe, value: &str) -> Verdict {
     if !schema.after.is_empty() && value == schema.after {
         Verdict::Finished

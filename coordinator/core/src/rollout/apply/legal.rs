@@ -36,11 +36,8 @@ impl StatusKind {
 pub enum Legality {
     /// Looked at further.
     Possible,
-    /// A rollout must be active.
     NeedsRollout,
-    /// No rollout may be active.
     NeedsNone,
-    /// Not in this state.
     WrongState,
 }
 
@@ -78,7 +75,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         // A second `apply` is looked at further: the same plan attaches, another is told which one runs.
         (C::Apply | C::Rollback, _) => Possible,
         (_, None) => NeedsRollout,
-        // Settling and giving account is possible in every state, and so is shutting further.
+        // Settling and giving account is possible in every state, and so is tightening the lockout.
         (
             C::Outcome
             | C::ReportBlocked
@@ -103,7 +100,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::Abort, Some(S::Aborting | S::Restoring)) => WrongState,
         (C::Retry, Some(S::Running | S::Paused | S::Halted)) => Possible,
         (C::Retry, Some(S::Aborting | S::Restoring)) => WrongState,
-        // Halting twice keeps the first cause, but a second lost holder still loses its grant.
+        // Halting twice keeps the first cause, but a second lost migrating node is still locked out.
         (C::Halt, Some(_)) => Possible,
         (C::Finish, Some(S::Running | S::Aborting | S::Restoring)) => Possible,
         (C::Finish, Some(S::Paused | S::Halted)) => WrongState,

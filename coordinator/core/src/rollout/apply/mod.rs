@@ -222,7 +222,6 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
     Ok(state.rollout.as_ref().map(|r| r.id))
 }
 
-/// The active rollout.
 fn active(state: &mut State) -> Result<&mut Rollout, Rejection> {
     state.rollout.as_mut().ok_or(Rejection::NoRollout)
 }

@@ -194,7 +194,7 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
     }
 }
 
-/// Drains and doors stay as they are; only the first cause is kept.
+/// Drains and lockouts stay as they are; only the first cause is kept.
 pub(super) fn halt(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
     if rollout.halted().is_none() {
         rollout.note(at, None, EventKind::Halted { code: cause.code().to_owned() });

@@ -66,9 +66,9 @@ pub(super) fn recover(
     Ok(())
 }
 
-/// Takes back what was handed to an identity that is void. Whoever joins anew under the name knows nothing of it, and
-/// would say in good faith that it never began. An upgrade that was under way counts as lost, so that its grant is closed
-/// and the database judged before anybody tries again.
+/// Takes back what was handed to an identity that is void. Whoever joins again under the name knows nothing of it, and
+/// would say in good faith that it never began. An upgrade that was under way counts as lost, so that its attempt is
+/// closed and the database checked before anybody tries again.
 pub(super) fn identity_ends(rollout: &mut Rollout, at: &At<'_>, member: &MemberName) {
     let plan = rollout.plan.clone();
     for grant in rollout.grants.values_mut().filter(|g| g.member == *member && g.state == GrantState::Open) {
@@ -108,7 +108,7 @@ fn look_anew(rollout: &mut Rollout, lost: &BTreeSet<MemberName>) {
     let back = rollout.way() != Direction::Forward;
     for step in plan.every_step() {
         let again = match rollout.phase(step.id) {
-            // The judge says what became of an upgrade, when its grant is closed.
+            // The schema check determines the result of a migration when its attempt is closed.
             Some(StepPhase::Assigned { .. }) => !step.irreversible,
             // What was done on the way forward matters no more to a rollout that goes back.
             Some(StepPhase::Done { .. }) if back && rollout.way_of(step.id) == Direction::Forward => false,
@@ -125,8 +125,8 @@ fn look_anew(rollout: &mut Rollout, lost: &BTreeSet<MemberName>) {
 
 /// Whether a done step must be seen again.
 fn stands(rollout: &Rollout, step: &Step, lost: &BTreeSet<MemberName>, by_lost: bool) -> bool {
-    // Drained, stopped and shut hold still until they are given back. The door is shut again with a token of the new
-    // generation, which claims that generation in the database's ledger before any grant.
+    // A drain, a stop and a lockout stay in force until they are reverted. The lockout is repeated with a token of
+    // the new generation, which claims that generation in the fencing table before any migration attempt.
     let holds = step
         .makes_change
         .as_ref()

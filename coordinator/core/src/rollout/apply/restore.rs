@@ -1,4 +1,4 @@
-//! Restoring the whole set: the way back after the point of no return.
+//! Restoring the whole backup: the rollback after the point of no return.
 
 use super::{At, active};
 use crate::{
@@ -26,7 +26,7 @@ pub(super) fn restore(
     if rollout.plan.restore.is_empty() {
         return Err(Rejection::BadPlan(Cause::NoRestoreSteps));
     }
-    // The holder is proven out before anything is decided: what it left is only known then.
+    // The migrating node is locked out before anything is decided: what it left is only known then.
     if let Some(grant) = rollout.grants.values().find(|g| g.state != GrantState::Closed) {
         return Err(Rejection::GrantOpen(grant.member.clone()));
     }

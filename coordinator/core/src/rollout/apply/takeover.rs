@@ -1,6 +1,8 @@
-//! What follows an upgrade whose holder was lost or failed: another grant, a recorded success, or a restore first.
+//! What follows a migration that failed or whose node was lost: another attempt, a recorded success, or a restore
+//! first.
 //!
-//! Nothing here happens before the holder is proven out. Who decides is a person, or the plan that people approved.
+//! Nothing here happens before the migrating node is verified to be locked out. A person decides, or the plan that
+//! people approved.
 
 use super::{
     At, active, active_is,
@@ -118,7 +120,7 @@ pub(in crate::rollout) fn may_take_over(
     }
 }
 
-/// An upgrade that is not done and whose holder is out: its grant, its step, and what its failure said, if it failed.
+/// A migration that is not done and whose node is locked out: its attempt, its step, and what its failure said, if it failed.
 fn not_done<'a>(
     rollout: &'a Rollout,
     database: &DatabaseName,
@@ -202,7 +204,7 @@ pub(in crate::rollout) fn may_regrant(
     }
 }
 
-/// The latest grant, if its holder is proven out.
+/// The latest migration attempt, if its node is verified to be locked out.
 pub(super) fn is_out<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Result<&'a Grant, Rejection> {
     let grant = rollout.grants.get(database).ok_or_else(|| no(database, Cause::MigrationNotStarted))?;
     match grant.state {
@@ -212,8 +214,8 @@ pub(super) fn is_out<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Resul
     }
 }
 
-/// A name that the election could never agree with is refused at once. That the member is alive and does not work the
-/// door is seen when it is elected: until then the rollout waits and says so.
+/// A name that the election could never agree with is refused at once. That the member is alive and does not manage
+/// the lockout is seen when it is elected: until then the rollout waits and says so.
 fn check_successor(
     rollout: &Rollout,
     database: &DatabaseName,
@@ -250,7 +252,7 @@ fn further(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName, way: Tak
         }
     }
     if way == Takeover::Restored {
-        // The way back before it opens the door to what is there, and that is being replaced.
+        // An abort would unlock the database as it is, and that is being replaced.
         rollout.pass_no_return(at, None);
     }
     let ids: Vec<_> =

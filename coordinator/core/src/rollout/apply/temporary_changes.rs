@@ -1,4 +1,4 @@
-//! The compensation ledger: what was changed and must be given back.
+//! Temporary changes: what was changed and must be reverted.
 
 use super::{At, active, assign::stays_out};
 use crate::{

@@ -134,7 +134,7 @@ fn needed(rollout: &Rollout, member: &MemberName) -> Option<Cause> {
             StepPhase::Pending | StepPhase::Failed { .. } => {
                 let Some(planned) = rollout.step(*step) else { continue };
                 let forward = usize::try_from(step.0).is_ok_and(|n| n <= rollout.plan.steps.len());
-                // The way back is needed as long as it may be gone; after the point of no return it is not.
+                // The steps of an abort count as long as it is possible; after the point of no return it is not.
                 let counts =
                     if forward { rollout.way() != Direction::Undo } else { rollout.no_return().is_none() };
                 if counts && planned.who == Who::Member(member.clone()) {

@@ -40,7 +40,6 @@ pub enum FactKind {
 }
 
 impl FactKind {
-    /// Its name in messages.
     pub const fn word(self) -> &'static str {
         match self {
             FactKind::Lockout => "lockout",

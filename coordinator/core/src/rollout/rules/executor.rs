@@ -59,7 +59,7 @@ fn for_step(
     };
     let mut first = keeper.into_iter().chain(rollout.executors.get(target));
     let found = first.find(|m| may(m) && facts.is_alive(m, rollout)).cloned();
-    // Who alone is left to upgrade does this as well: its election hands the door on.
+    // The only member left to migrate does this as well: its election hands the lockout to another agent.
     let alone =
         || candidates.iter().filter(named).find(|m| by_member && may(m) && facts.is_alive(m, rollout));
     // Whoever keeps the backup does not migrate, and the member of the trial should.

@@ -1,7 +1,7 @@
 //! The capacity floor of a rolling plan: a member is taken out only while enough others are in the balancer.
 //!
 //! The serial run keeps a second member from being taken out; here those count as out, too, whose agents are silent and
-//! who are owed their place. Time and silence only ever make it wait.
+//! those whose drain is not reverted yet. Time and silence only ever make it wait.
 
 use super::{Sight, Wait, remedy};
 use crate::rollout::advice::manual;
@@ -17,7 +17,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let (rollout, facts) = (sight.rollout, sight.facts);
     let floor = usize::try_from(rollout.plan.policy.capacity_floor?).unwrap_or(usize::MAX);
     let Target::Balancer(balancer, member) = &step.target else { return None };
-    // On the way back the member that is drained is the one that is out already.
+    // In a rollback the member that is drained is the one that is out already.
     if step.action.kind() != ActionKind::Drain || rollout.way_of(step.id) != Direction::Forward {
         return None;
     }

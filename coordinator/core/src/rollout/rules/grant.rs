@@ -1,4 +1,4 @@
-//! A way back begins only when every grant is closed: what its holder left is known only then.
+//! A rollback begins only when every migration attempt is closed: only then is it known what the migrating node left.
 
 use super::{Refusal, Survey, Wait};
 use crate::{

@@ -17,12 +17,10 @@ use crate::{
 /// The acceptance of a loss that cannot be counted.
 pub const UNCOUNTED: u64 = u64::MAX;
 
-/// What would be lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
     /// At most so many rows.
     Rows(u64),
-    /// It cannot be counted.
     Uncounted,
 }
 

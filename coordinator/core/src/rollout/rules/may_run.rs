@@ -1,5 +1,5 @@
 //! An excluded member's application may still run: nobody stopped it, and its release would write into a schema that is not its
-//! own. So a database whose schema may have changed stays shut.
+//! own. So a database whose schema may have changed stays locked.
 
 use super::{Refusal, Survey, Wait};
 use crate::rollout::advice::{Choice, manual};

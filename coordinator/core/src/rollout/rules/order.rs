@@ -16,7 +16,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything before a step is settled. A way back moreover waits until nothing of the way forward is under way.
+/// Everything before a step is settled. A rollback also waits until no step of the upgrade is under way.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
     let (rollout, id) = (survey.rollout, step.id);
     let in_order = || survey.frontier.open_before(rollout, beside(rollout, step).unwrap_or(step));
@@ -41,7 +41,7 @@ fn beside<'a>(rollout: &'a Rollout, step: &Step) -> Option<&'a Step> {
     (may && !rollout.outputs.contains_key(&unguarded_key(member))).then_some(other)
 }
 
-/// A way back waits for what is under way; when its agent is gone, only a person can end that.
+/// A rollback waits for what is under way; when its agent is gone, only a person can end that.
 fn wait(rollout: &Rollout, facts: &Facts, step: StepId, waits_for: StepId, text: String) -> Wait {
     if rollout.way_of(waits_for) != rollout.way_of(step)
         && let Some(StepPhase::Assigned { member, .. }) = rollout.phase(waits_for)

@@ -60,7 +60,6 @@ pub(in crate::rollout) fn is_open_to_all(survey: &Survey<'_>, step: &Step) -> bo
 /// The serial runs by way and name.
 pub(super) struct Runs<'a>(BTreeMap<(Direction, &'a str), Run<'a>>);
 
-/// One serial run.
 #[derive(Default)]
 struct Run<'a> {
     passes: BTreeMap<&'a MemberName, Pass>,

@@ -41,7 +41,7 @@ fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         Wait::for_rollout(Word::AutomaticRollback, format!("{}; {how}", describe(rollout, cause)))
     };
     let (stage, missing) = (automatic::stage(rollout), automatic::missing(rollout, facts));
-    // Only the leader judges silences, so a follower's facts do not lead to its choice.
+    // Only the leader decides that an agent is silent, so a follower's facts do not lead to its choice.
     let is_left_behind =
         |member: &MemberName| !is_back(rollout, facts, member) && absent::course(rollout, member).is_some();
     if rollout.plan.bound.members.keys().any(is_left_behind)

@@ -52,7 +52,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
     Some(Wait { owner: Owner::Agent(member.to_string()), ..Wait::for_rollout(Word::UnderWay, text) })
 }
 
-/// A member that is left out may run still: then its sessions are a stranger's.
+/// A member that is left out may run still: then its sessions are an unknown client's.
 fn perhaps_excluded(rollout: &Rollout, blocked: &BlockedReport) -> String {
     let names: Vec<&str> = rollout.excluded.members.keys().map(MemberName::as_str).collect();
     if blocked.code != FORGOTTEN_NODE || names.is_empty() {

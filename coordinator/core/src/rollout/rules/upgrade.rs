@@ -1,4 +1,4 @@
-//! A database's upgrade is not done, and its holder is out or on its way.
+//! A database's migration is not done, and its node is locked out or about to be.
 //!
 //! Asks the same questions as `apply`, so that what is advised is accepted.
 

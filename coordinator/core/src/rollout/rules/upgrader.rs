@@ -8,7 +8,7 @@ use crate::{
 };
 use std::cmp::Reverse;
 
-/// Elects who upgrades the database, and hands its door to somebody else first.
+/// Elects who upgrades the database, and hands its lockout to another agent first.
 pub(super) fn elect(
     rollout: &Rollout,
     facts: &Facts,
@@ -47,17 +47,17 @@ pub(super) fn elect(
 /// What speaks for a member as upgrader, the most important first. The greatest is chosen.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct UpgraderScore {
-    /// Somebody else can work the database's door meanwhile. Without that no grant is given.
+    /// Another agent can manage the database's lockout meanwhile. Without that no migration attempt begins.
     manages_lockout: bool,
     /// It was not lost with the grant before this one.
     not_lost: bool,
     /// Users get to it again. Who was taken out by hand before stays out, and the first one back shall end the outage.
     comes_back: bool,
-    /// It does not keep the database's backup set: one accident shall not cost the upgrade and the way back.
+    /// It does not keep the database's backup: one accident shall not cost the upgrade and the rollback.
     not_keeper: bool,
     /// The trial ran there. Another host may have another runtime or configuration.
     tried: bool,
-    /// It works the database's door; changing that costs a hand-over.
+    /// It manages the database's lockout; changing that costs a hand-over.
     not_executor: bool,
     /// Losing the leader and losing the upgrader should be two accidents, not one.
     not_leader: bool,
@@ -65,7 +65,7 @@ struct UpgraderScore {
     order: Reverse<usize>,
 }
 
-/// The member that should upgrade `database`, and who could work its door meanwhile; none if no candidate is heard of.
+/// The member that should upgrade `database`, and who could manage its lockout meanwhile; none if no candidate is heard of.
 fn best(
     rollout: &Rollout,
     facts: &Facts,

@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Hours {
-    /// It is open.
     Open {
         /// For so long.
         left: Millis,
@@ -28,17 +27,14 @@ pub enum Hours {
         /// It opens again after so long.
         again: Millis,
     },
-    /// It is shut and opens after so long.
+    /// It is closed and opens after so long.
     #[serde(rename = "shut")]
     Closed {
         /// After so long.
         again: Millis,
     },
     /// The leader's clock is not to be relied on.
-    Unsure {
-        /// Why not.
-        why: String,
-    },
+    Unsure { why: String },
 }
 
 /// It would not be over, or taken back, before the window closes.
@@ -87,7 +83,7 @@ pub(super) struct Budget<'a> {
     begun: bool,
     /// Whether users may be out already.
     out: bool,
-    /// How long it takes to give back what is owed now.
+    /// How long it takes to revert the present temporary changes.
     back: Millis,
     /// How long it takes to give back each setting.
     undo: BTreeMap<&'a ChangeKey, u64>,
@@ -119,7 +115,7 @@ impl<'a> Budget<'a> {
         })
     }
 
-    /// How long the window must stay open for this step: itself, what belongs to it, and the way back from there. Users are
+    /// How long the window must stay open for this step: itself, what belongs to it, and the rollback from there. Users are
     /// put out only if the forecast has them back in before the end.
     fn need(&self, rollout: &Rollout, step: &Step) -> Millis {
         let plan = &rollout.plan;

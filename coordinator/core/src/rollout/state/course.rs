@@ -27,16 +27,12 @@ pub enum Course {
 /// Why a rollout does not go its way, other than a person's pause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stop {
-    /// Something is wrong; drains and doors stay as they are.
+    /// Something is wrong; drains and lockouts stay as they are.
     Halted {
-        /// What.
         cause: HaltCause,
-        /// Since.
         since: LogTime,
     },
-    /// It is there.
     Ended {
-        /// When.
         at: LogTime,
     },
 }
@@ -51,7 +47,6 @@ impl Course {
 }
 
 impl Rollout {
-    /// How it stands.
     pub fn status(&self) -> Status {
         match (&self.stop, &self.course) {
             (Some(Stop::Halted { cause, since }), _) => {
@@ -76,7 +71,6 @@ impl Rollout {
         }
     }
 
-    /// When the point of no return was passed.
     pub fn no_return(&self) -> Option<LogTime> {
         match &self.course {
             Course::Forward { no_return, .. } => *no_return,

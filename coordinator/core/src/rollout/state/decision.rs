@@ -6,22 +6,16 @@ use serde::{Deserialize, Serialize};
 /// A committed decision to stop at a step's boundary, or to go back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
-    /// Who.
     pub by: String,
-    /// Why.
     pub reason: String,
-    /// Since.
     pub since: LogTime,
 }
 
 /// A committed decision to restore the whole set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
-    /// Who.
     pub by: String,
-    /// Why.
     pub reason: String,
-    /// Since.
     pub since: LogTime,
     /// Rows written by the new version that may be lost, as a person accepted them; `u64::MAX`: however many, because
     /// they cannot be counted.

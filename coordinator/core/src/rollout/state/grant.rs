@@ -10,18 +10,16 @@ use serde::{Deserialize, Serialize};
 /// The right of one member to make one attempt at upgrading one database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The holder.
+    /// The migrating node.
     pub member: MemberName,
     /// Its token; carried by every step of the grant.
     pub token: Token,
-    /// Since when.
     pub since: LogTime,
-    /// Where it stands.
     pub state: GrantState,
-    /// Whether its holder was lost while it was open.
+    /// Whether its node was lost while it was open.
     #[serde(default)]
     pub lost: bool,
-    /// What the database was judged to be when it was closed, unless the upgrade was done.
+    /// The state in which the database was found when the attempt was closed, unless the migration was done.
     #[serde(default)]
     pub verdict: Option<Verdict>,
     /// How many grants before it were given by the plan's policy, without a person.
@@ -32,14 +30,13 @@ pub struct Grant {
     pub restore_first: bool,
 }
 
-/// Where a grant stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GrantState {
-    /// The holder may try.
+    /// The node may migrate.
     Open,
-    /// It is being taken away; the holder's attempt is over or lost.
+    /// Its access is being revoked; the migration is over or its node is lost.
     Closing,
-    /// The holder is proven out, or its upgrade is done and its first start stays in service.
+    /// The node is verified to be locked out, or its migration is done and its first start stays in service.
     Closed,
 }

@@ -56,7 +56,6 @@ pub struct State {
     pub group: Option<GroupIdentity>,
     /// The cluster file in force.
     pub config: Option<Arc<Config>>,
-    /// Enrolled nodes.
     pub nodes: BTreeMap<MemberName, Node>,
     /// Open and used join tokens.
     pub join_tokens: BTreeMap<Digest, JoinToken>,
@@ -64,7 +63,6 @@ pub struct State {
     pub revoked: BTreeSet<(MemberName, Incarnation)>,
     /// Signatures by plan.
     pub approvals: BTreeMap<PlanHash, Vec<Approval>>,
-    /// The active rollout.
     pub rollout: Option<Rollout>,
     /// Finished rollouts, newest last.
     pub history: VecDeque<Arc<Rollout>>,
@@ -104,22 +102,16 @@ pub struct State {
 /// A plan that the group keeps so that people can approve and start it without its file. Being here permits nothing.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Submission {
-    /// The plan.
     pub plan: Arc<Plan>,
-    /// Who submitted it.
     pub by: Actor,
-    /// When.
     pub at: LogTime,
     /// Who withdrew or rejected it.
     pub withdrawn: Option<Decision>,
 }
 
-/// The group's identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupIdentity {
-    /// Unique id.
     pub cluster: ClusterId,
-    /// Name for people.
     pub name: ClusterName,
     /// First half of every token.
     pub generation: Generation,
@@ -132,22 +124,18 @@ pub struct Config {
     pub version: u64,
     /// BLAKE3 of the text.
     pub digest: Digest,
-    /// The text.
     pub text: String,
     /// Text of a profile that is not built in.
     pub profile: String,
     /// The checked content.
     pub spec: ClusterSpec,
-    /// When it was applied.
     pub at: LogTime,
 }
 
-/// An enrolled node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     /// Its number in Raft.
     pub id: NodeId,
-    /// Its identity's incarnation.
     pub incarnation: Incarnation,
     /// `host:port` of its agent.
     pub address: String,
@@ -159,7 +147,6 @@ pub struct Node {
     pub feature: u32,
     /// Actions it can and may do.
     pub actions: BTreeSet<ActionKind>,
-    /// When it was enrolled.
     pub at: LogTime,
 }
 
@@ -168,20 +155,16 @@ pub struct Node {
 pub struct JoinToken {
     /// Whom it lets in.
     pub member: MemberName,
-    /// Not valid after.
     pub expires: LogTime,
-    /// When it was used.
     pub used: Option<LogTime>,
 }
 
 /// A signature under a plan's hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// Who.
     pub actor: Actor,
     /// Ticket or reason.
     pub reference: String,
-    /// When.
     pub at: LogTime,
     /// The certificate or link with which it was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]

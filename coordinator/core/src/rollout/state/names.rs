@@ -15,7 +15,6 @@ macro_rules! words {
         }
 
         impl $name {
-            /// Its word in JSON.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word,)*
@@ -33,7 +32,6 @@ macro_rules! words {
 }
 
 words! {
-    /// The state of a rollout.
     RolloutState {
         Running = "running",
         Paused = "paused",
@@ -47,7 +45,6 @@ words! {
 }
 
 words! {
-    /// The state of a step.
     StepState {
         Pending = "pending",
         Assigned = "assigned",
@@ -58,7 +55,6 @@ words! {
 }
 
 words! {
-    /// The state of a temporary change.
     ChangeState {
         ToRevert = "owed",
         Restored = "restored",
@@ -69,7 +65,6 @@ words! {
 }
 
 words! {
-    /// The state of a migration attempt.
     AttemptState {
         Open = "open",
         Closing = "closing",
@@ -95,7 +90,6 @@ words! {
 }
 
 impl RolloutState {
-    /// Whether the rollout is over.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Completed | Self::Aborted | Self::Restored)
     }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 pub struct Opening {
     /// Who, as that host's system knows them.
     pub by: String,
-    /// Why.
     pub reason: String,
     /// When, unix ms by that host's clock.
     pub opened: u64,

@@ -1,5 +1,5 @@
-//! The proven set between two grants: what a lost or failed upgrade left is replaced by it, and only then another grant
-//! follows. Members stay out and stopped, the door stays shut, and nothing else is undone.
+//! A restore between two migration attempts: the verified backup replaces what a lost or failed migration left, and
+//! only then another attempt follows. Members stay out and stopped, the lockout stays, and nothing else is undone.
 //!
 //! Its steps are those of the plan's restore that are about this one database, so they were approved and shown with it.
 

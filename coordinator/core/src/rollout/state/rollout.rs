@@ -20,11 +20,9 @@ pub struct Rollout {
     pub id: RolloutId,
     /// The group's generation at its start.
     pub generation: Generation,
-    /// What is executed.
     pub plan: Arc<Plan>,
     /// Plans that it was begun with and that were amended since, oldest first.
     pub amended: Vec<PlanHash>,
-    /// Who started it.
     pub by: Actor,
     /// The approvals that counted; empty if it began while an agent of 0.2.0 or older was there.
     pub approvals: Vec<Approval>,
@@ -36,11 +34,9 @@ pub struct Rollout {
     pub automatic: Automatic,
     /// The time of `upgrade --at`.
     pub start_at: Option<LogTime>,
-    /// When.
     pub started: LogTime,
     /// `traceparent` of the call that started it, empty for none.
     pub trace: String,
-    /// Where it goes.
     pub course: Course,
     /// What keeps it from going there; none while it goes on or is paused.
     pub stop: Option<Stop>,
@@ -60,7 +56,6 @@ pub struct Rollout {
     pub temporary_changes: BTreeMap<ChangeKey, TemporaryChange>,
     /// Values that steps left for later ones.
     pub outputs: BTreeMap<String, String>,
-    /// Attempts that failed.
     pub failures: u32,
     /// What happened, oldest first, bounded.
     pub events: Vec<Event>,
@@ -75,23 +70,18 @@ pub struct Rollout {
 /// One line of a rollout's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Log index.
     pub index: LogIndex,
-    /// Log time.
     pub time: LogTime,
-    /// Which step, if one.
     pub step: Option<StepId>,
     #[serde(rename = "text")]
     pub kind: EventKind,
 }
 
 impl Rollout {
-    /// A step's record.
     pub fn record(&self, id: StepId) -> Option<&StepRecord> {
         self.steps.get(&id)
     }
 
-    /// Where a step stands.
     pub fn phase(&self, id: StepId) -> Option<&StepPhase> {
         self.record(id).map(|record| &record.phase)
     }
@@ -101,7 +91,6 @@ impl Rollout {
         self.record(id).is_some_and(|record| self.cancelled.get(&id) == Some(&record.attempt))
     }
 
-    /// Whether a step is settled.
     pub fn is_settled(&self, id: StepId) -> bool {
         self.phase(id).is_some_and(StepPhase::is_settled)
     }
@@ -116,7 +105,7 @@ impl Rollout {
         !self.goes_on() && !self.steps.values().any(|step| matches!(step.phase, StepPhase::Assigned { .. }))
     }
 
-    /// What is still owed, oldest key first.
+    /// The temporary changes that are still to be reverted, oldest key first.
     pub fn changes_to_revert(&self) -> impl Iterator<Item = (&ChangeKey, &TemporaryChange)> {
         self.temporary_changes.iter().filter(|(_, o)| o.state.is_open())
     }

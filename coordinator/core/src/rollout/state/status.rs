@@ -4,7 +4,6 @@ use super::Decision;
 use crate::{rollout::command::HaltCause, time::LogTime};
 use serde::{Deserialize, Serialize};
 
-/// How a rollout stands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Status {
@@ -12,32 +11,18 @@ pub enum Status {
     Running,
     /// A person stopped it at a step boundary.
     Paused(Decision),
-    /// Something is wrong; drains and doors stay as they are.
-    Halted {
-        /// What.
-        cause: HaltCause,
-        /// Since.
-        since: LogTime,
-    },
+    /// Something is wrong; drains and lockouts stay as they are.
+    Halted { cause: HaltCause, since: LogTime },
     /// Going back before the point of no return.
     Aborting,
     /// Going back after it.
     Restoring,
     /// Everybody is proven at the target version.
-    Completed {
-        /// When.
-        at: LogTime,
-    },
+    Completed { at: LogTime },
     /// Everything was given back.
-    Aborted {
-        /// When.
-        at: LogTime,
-    },
+    Aborted { at: LogTime },
     /// The old version serves again, on the restored set.
-    Restored {
-        /// When.
-        at: LogTime,
-    },
+    Restored { at: LogTime },
 }
 
 impl Status {
@@ -46,7 +31,6 @@ impl Status {
         super::names::RolloutState::from(self).as_str()
     }
 
-    /// Whether the rollout is over.
     pub const fn is_final(&self) -> bool {
         match self {
             Status::Completed { .. } | Status::Aborted { .. } | Status::Restored { .. } => true,

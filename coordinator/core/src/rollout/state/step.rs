@@ -7,16 +7,12 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// One step's progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepRecord {
-    /// Tries so far.
     pub attempt: Attempt,
-    /// Where it stands.
     pub phase: StepPhase,
 }
 
-/// Where a step stands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepPhase {
@@ -24,20 +20,16 @@ pub enum StepPhase {
     Pending,
     /// An agent has it.
     Assigned {
-        /// Who.
         member: MemberName,
         /// Fencing token.
         token: Token,
-        /// When.
         at: LogTime,
         /// What keeps it from going on.
         blocked: Option<BlockedReport>,
     },
     /// Proven.
     Done {
-        /// Who did it.
         member: MemberName,
-        /// Under which token.
         token: Token,
         /// When it was assigned.
         began: LogTime,
@@ -50,17 +42,12 @@ pub enum StepPhase {
     },
     /// Its last attempt failed.
     Failed {
-        /// Who tried.
         member: MemberName,
-        /// Under which token.
         token: Token,
-        /// When.
         at: LogTime,
-        /// Code.
         code: String,
-        /// Text.
         text: String,
-        /// What the database was judged to be.
+        /// The state in which the database was found.
         verdict: Option<Verdict>,
     },
     /// Nothing to give back.

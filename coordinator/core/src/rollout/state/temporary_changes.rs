@@ -10,9 +10,7 @@ pub struct TemporaryChange {
     pub captured: String,
     /// The step that changed it.
     pub step: StepId,
-    /// Since when.
     pub since: LogTime,
-    /// Where it stands.
     pub state: RevertState,
 }
 
@@ -28,7 +26,7 @@ pub fn was_out(captured: &str) -> bool {
     ["drain", "maint"].contains(&captured)
 }
 
-/// Where an owed setting stands.
+/// Whether a temporary change has been reverted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RevertState {
@@ -38,22 +36,11 @@ pub enum RevertState {
     #[serde(rename = "owed")]
     ToRevert,
     /// Given back and read back.
-    Restored {
-        /// When.
-        at: LogTime,
-    },
+    Restored { at: LogTime },
     /// It stays changed, as the plan has it.
-    Kept {
-        /// Since when.
-        at: LogTime,
-    },
+    Kept { at: LogTime },
     /// A named person answers for it.
-    Accepted {
-        /// Who.
-        by: String,
-        /// Why.
-        reason: String,
-    },
+    Accepted { by: String, reason: String },
 }
 
 impl RevertState {

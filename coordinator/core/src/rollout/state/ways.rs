@@ -36,7 +36,7 @@ impl Rollout {
         self.plan.way(self.way())
     }
 
-    /// Whether a restore would be taken: the point of no return is passed and every holder is proven out.
+    /// Whether a restore would be taken: the point of no return is passed and every migrating node is verified to be locked out.
     pub(in crate::rollout) fn may_restore(&self) -> bool {
         self.no_return().is_some()
             && !self.plan.restore.is_empty()

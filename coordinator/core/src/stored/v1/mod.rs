@@ -25,7 +25,6 @@ use std::borrow::Cow;
 /// From this feature level on, events and rejections are stored as values instead of sentences.
 pub const TYPED_FEATURE: u32 = 11;
 
-/// The version byte.
 const VERSION: u8 = 1;
 
 fn body<'a>(what: &'static str, bytes: &'a [u8]) -> Result<&'a [u8], StoredError> {
@@ -43,7 +42,6 @@ fn malformed(what: &'static str, error: impl std::fmt::Display) -> StoredError {
     StoredError::Malformed { what, detail: error.to_string() }
 }
 
-/// A command's bytes.
 pub fn encode_envelope(envelope: &Envelope) -> Result<Vec<u8>, StoredError> {
     let frozen = EnvelopeV1::of(envelope)?;
     let mut bytes = vec![VERSION];
@@ -51,7 +49,6 @@ pub fn encode_envelope(envelope: &Envelope) -> Result<Vec<u8>, StoredError> {
     Ok(bytes)
 }
 
-/// A command from its bytes.
 pub fn decode_envelope(bytes: &[u8]) -> Result<Envelope, StoredError> {
     let frozen: EnvelopeV1 =
         postcard::from_bytes(body("command", bytes)?).map_err(|e| malformed("command", e))?;
@@ -63,7 +60,6 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
     json(&untyped(reply, Cause::to_string))
 }
 
-/// An answer from its bytes.
 pub fn decode_reply(bytes: &[u8]) -> Result<Reply, StoredError> {
     serde_json::from_slice(body("reply", bytes)?).map_err(|e| malformed("reply", e))
 }
@@ -73,7 +69,6 @@ pub fn encode_snapshot(state: &State, trail: &Trail) -> Vec<u8> {
     json(&SnapshotV1 { state: Cow::Borrowed(state), audit: Cow::Borrowed(trail) })
 }
 
-/// State and audit from a snapshot's bytes.
 pub fn decode_snapshot(bytes: &[u8]) -> Result<(State, Trail), StoredError> {
     let snapshot: SnapshotV1<'_> =
         serde_json::from_slice(body("snapshot", bytes)?).map_err(|e| malformed("snapshot", e))?;
@@ -86,12 +81,10 @@ struct SnapshotV1<'a> {
     audit: Cow<'a, Trail>,
 }
 
-/// A state's bytes.
 pub fn encode_state(state: &State) -> Vec<u8> {
     json(state)
 }
 
-/// A state from its bytes.
 pub fn decode_state(bytes: &[u8]) -> Result<State, StoredError> {
     serde_json::from_slice(body("state", bytes)?).map_err(|e| malformed("state", e))
 }
