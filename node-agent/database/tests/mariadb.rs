@@ -1,5 +1,5 @@
-//! The MariaDB adapter on a real server, one server a test: accounts belong to the whole server, so doors of two tests
-//! would shut each other out.
+//! The MariaDB adapter on a real server, one server per test: accounts belong to the whole server, so two tests would
+//! lock each other out.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 

@@ -44,7 +44,7 @@ pub trait Checks: Reach {
 /// What else an engine shows.
 #[async_trait]
 pub trait Shows: Reach {
-    /// The instance that takes writes, found by the holder of a grant with nothing but its own `login`.
+    /// The writable instance, as the migrating node finds it with only its own `login`.
     async fn instance_for(&self, login: &Login) -> Answer<Instance>;
 
     /// Prepares the server for the migration tool's first use of the temporary login.
@@ -68,7 +68,6 @@ pub trait Shows: Reach {
     /// The sessions of others that `login` has been waiting for since a second or more.
     async fn blockers(&self, found: &Self::Found, login: &str) -> Answer<Vec<Blocker>>;
 
-    /// Other tools' locks.
     async fn locks(&self) -> Answer<ForeignLocks>;
 }
 
@@ -353,7 +352,7 @@ where
         Ok(seen)
     }
 
-    // The ledger answers whatever a restore made of the database's name.
+    // The fencing table can be read even if a restore has renamed the database.
     async fn look_group(&self, work: &Work) -> Answer<()> {
         let (found, _silent) = self.find_renamed(Purpose::Inspect).await?;
         let rows = found.fencing_rows().await?;

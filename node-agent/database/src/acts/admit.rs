@@ -1,4 +1,4 @@
-//! Letting the holder in: one login, made for this token alone, once nobody else can enter.
+//! Admitting the migration: one login, created for this token alone, once nobody else can connect.
 
 use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
 use crate::{
@@ -16,9 +16,7 @@ use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
 use std::collections::BTreeSet;
 
-/// Who is let in.
 pub struct MigrationLogin<'h> {
-    /// The login that is made for it.
     pub login: &'h str,
     /// What its secret is checked by.
     pub verifier: &'h str,
@@ -28,19 +26,18 @@ pub struct MigrationLogin<'h> {
     pub writers: &'h BTreeSet<String>,
 }
 
-/// How an engine makes a holder's login.
+/// How an engine creates the migration's login.
 #[async_trait]
 pub trait Admits: Closes {
-    /// Refuses when the holder could open the door by what it gets with the database.
+    /// Refuses if the rights that come with the database would let the migration lift the lockout.
     async fn harmless_owner(&self, found: &Self::Found) -> Answer<()>;
 
-    /// See [`MigrationLogin::usual_path`].
     async fn usual_path(&self, _found: &Self::Found) -> Answer<String> {
         Ok(String::new())
     }
 
-    /// Makes the login and lets it in as the last thing, unless somebody else could enter. `row` is what the ledger gets when
-    /// that is done. Answers what the audit has to say of it.
+    /// Creates the login and, as the last step, enables it, unless somebody else could connect. `row` is then written to the
+    /// fencing table. Returns the text for the audit.
     async fn let_in(
         &self,
         work: &Work,
@@ -53,7 +50,8 @@ pub trait Admits: Closes {
     /// Whether a login of ours can log in.
     async fn can_log_in(&self, found: &Self::Found, login: &str) -> Answer<bool>;
 
-    /// Ends whoever is in the database beside the holder `login`, and refuses if somebody was or if somebody could enter.
+    /// Ends the sessions of everybody but the migration's `login`. Refuses if there were any, or if
+    /// somebody could connect.
     async fn turn_out(
         &self,
         work: &Work,
@@ -128,7 +126,7 @@ where
         Ok(Postcheck::Proven(self.noting_held(work, &found, done).await))
     }
 
-    /// Reads back that the holder may log in, and nobody else.
+    /// Verifies that the migration can log in, and nobody else.
     async fn admit_proof(&self, work: &Work, found: &Found<Self>, rows: &FencingRows) -> Answer<Done> {
         let login = self.login_in(rows, work)?;
         if !self.can_log_in(found, &login).await? {
@@ -151,8 +149,8 @@ where
         self.with_record(work, found, done).await
     }
 
-    /// What is looked at again and again while the holder works: still the same primary, nobody else in it, and no other
-    /// login that could enter.
+    /// Checked repeatedly during the migration: the primary is the same, nobody else is connected, and no
+    /// other login could connect.
     pub(super) async fn watch_grant(&self, work: &Work) -> Answer<()> {
         let (found, _silent) = self.find_answering(Purpose::FencingTable).await?;
         let rows = found.fencing_rows().await?;
@@ -166,7 +164,8 @@ where
         if visitors.is_empty() && no_leak(&self.sorted(&found, Some(&login)).await?).is_ok() {
             return Ok(());
         }
-        // Who froze and was overtaken would take its successor for a stranger, so the ledger is asked under its lock.
+        // A frozen, overtaken agent would take its successor for an unknown client, so read the fencing
+        // table under its lock.
         let found = Self::with_fencing_table(found).await?;
         let act = self.begin(&found).await?;
         act.rows().may_admit(&work.cluster, work.token)?;

@@ -67,7 +67,6 @@ pub trait Copies: Writes {
         Ok(Vec::new())
     }
 
-    /// Drops one of them.
     async fn drop_copy(&self, _found: &Self::Found, _name: &str) -> Answer<()> {
         Ok(())
     }

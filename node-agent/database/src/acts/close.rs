@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use std::collections::BTreeSet;
 
-/// How an engine gets rid of a holder's login.
+/// How an engine removes the migration's login.
 #[async_trait]
 pub trait Closes: Writes {
     /// Keeps it out from now on, if this group made it.
@@ -36,7 +36,8 @@ pub trait Closes: Writes {
         String::new()
     }
 
-    /// Whether this very attempt closed the grant. Only asked where the holder may be in another instance.
+    /// Whether this very try of the step closed the migration attempt. Asked only if the migration may be
+    /// on another instance.
     async fn closed_by_this(&self, _work: &Work, _found: &Self::Found) -> Answer<bool> {
         Ok(false)
     }
@@ -47,14 +48,14 @@ where
     Self: Closes,
 {
     pub(super) async fn close_precheck(&self, work: &Work) -> Answer<Precheck> {
-        // A dead instance must not keep the holder in the others.
+        // A dead instance must not prevent locking the migration out of the others.
         let (found, silent) = self.find_answering(Purpose::FencingTable).await?;
         let rows = found.fencing_rows().await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Precheck::Ready { captured: String::new() });
         }
-        // Whether the holder may be in another server is for a person to judge, who is told by the post-check and then tries
-        // again; an attempt that went through a crash was not judged. Whatever lets anybody in asks all instances all the same.
+        // A person decides whether the migration may be on another server: the post-check reports it, and the person retries.
+        // A try that was cut by a crash had no such decision. Every step that admits somebody still asks all instances.
         let doubtful =
             !silent.is_empty() || (self.history.is_none() && same_timeline(&rows, work, &found).is_err());
         if doubtful && self.closed_by_this(work, &found).await? {
@@ -65,7 +66,7 @@ where
     }
 
     pub(super) async fn close_perform(&self, work: &Work) -> Answer<()> {
-        // A dead instance must not keep the holder in; what may be going on there is judged afterwards.
+        // A dead instance must not prevent locking the migration out; it is dealt with afterwards.
         let (found, silent) = self.find_answering(Purpose::FencingTable).await?;
         let all_answer = silent.is_empty();
         for refusal in silent {
@@ -85,7 +86,7 @@ where
 
     /// Ends every session of a login that is kept out; answers how many there were.
     pub(super) async fn end_migration_sessions(&self, found: &Found<Self>, login: &str) -> Answer<usize> {
-        // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
+        // The migration's sessions are recognised by their login alone, so the writers need not be known.
         let writers = BTreeSet::new();
         let classifier = self.session_classifier(found.login(), &writers, Some(login));
         // The second reading is for a login to another database, which the server may not have shown.
@@ -107,7 +108,8 @@ where
             ));
         }
         let done = self.close_proof(work, &found, &rows, &silent).await?;
-        // The holder is out of this primary either way; that the primary changed meanwhile is for the log to judge, or else a person.
+        // The migration is locked out of this primary either way. A change of primary is left to the log,
+        // or else to a person.
         if self.history.is_none() {
             same_timeline(&rows, work, &found)
                 .map_err(|changed| changed.code.refuse(changed.text + &unseen(&silent)))?;
@@ -149,7 +151,7 @@ where
         act.finish(work, "grant-closed", &detail).await
     }
 
-    /// Reads back that the holder is out and stays out.
+    /// Verifies that the migration is locked out and stays so.
     async fn close_proof(
         &self,
         work: &Work,

@@ -1,4 +1,4 @@
-//! Shutting the door: nobody but the holder of a grant can enter any more, then the sessions are ended.
+//! The lockout: only the migration's login can still connect; then the sessions are ended.
 
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
@@ -16,10 +16,9 @@ use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
 use std::collections::BTreeSet;
 
-/// How an engine keeps everybody out.
 #[async_trait]
 pub trait LocksOut: Writes {
-    /// What a door that is shut now would keep, for the log; `sorted` could enter.
+    /// What a lockout would revoke now, for the log; `sorted` could connect.
     async fn would_take(
         &self,
         work: &Work,
@@ -28,8 +27,8 @@ pub trait LocksOut: Writes {
         sorted: Sorted,
     ) -> Answer<String>;
 
-    /// Keeps everybody out but the `migration_login`, and refuses if somebody could enter all the same. Answers what the ledger gets to give
-    /// back, and what the audit has to say.
+    /// Locks out everybody but `migration_login`, and refuses if somebody could still connect. Returns what the fencing table
+    /// stores for the unlock, and the text for the audit.
     async fn keep_out(
         &self,
         work: &Work,
@@ -54,7 +53,7 @@ pub trait LocksOut: Writes {
         None
     }
 
-    /// What the door keeps, for people.
+    /// What the lockout has revoked, for people.
     fn taken(work: &Work, rows: &FencingRows) -> Answer<String>;
 }
 
@@ -62,7 +61,7 @@ impl<E: Dialect> LoginAdapter<E>
 where
     Self: Reach,
 {
-    /// Whether the door could keep everybody out who could enter now. Changes nothing.
+    /// Whether everybody who can connect now could be locked out. Changes nothing.
     pub(crate) async fn can_lock_out(&self, found: &Found<Self>) -> Answer<String> {
         let sorted = self.sorted(found, None).await?;
         no_superusers(&sorted)?;
@@ -86,7 +85,7 @@ where
         }
         let migration_login = self.migration_login(work, &rows)?;
         if !is_locked_out(work, &rows) {
-            // Strangers are named before anything is touched; afterwards whoever appears is ended.
+            // Unknown clients are reported before anything changes; those that appear later are ended.
             let (_given_up, others) = self.unknown_clients(work, &found, migration_login.as_deref()).await?;
             if !others.is_empty() {
                 return Err(sessions::forgotten(&self.spec.name, &others));
@@ -145,8 +144,8 @@ where
         Ok(Postcheck::Proven(self.verify_lockout(work, &found, &rows).await?))
     }
 
-    /// Reads back that the door is shut: nobody can enter, nobody is in, nothing is prepared, and nothing was written since
-    /// the backup this rollout took before.
+    /// Verifies the lockout: nobody can connect, nobody is connected, no transaction is prepared, and nothing was written
+    /// since this rollout's earlier backup.
     async fn verify_lockout(&self, work: &Work, found: &Found<Self>, rows: &FencingRows) -> Answer<Done> {
         let migration_login = self.migration_login(work, rows)?;
         let sorted = self.sorted(found, migration_login.as_deref()).await?;

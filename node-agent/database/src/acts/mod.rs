@@ -1,5 +1,5 @@
-//! The order of acts on a database whose door is its logins, once for every engine. What truly differs is behind traits, each
-//! beside the acts that need it.
+//! The order of operations on a database that is locked by its logins, shared by all engines. What differs between them is
+//! behind traits, each beside the operations that need it.
 
 mod adapter;
 mod admit;
@@ -88,13 +88,11 @@ pub trait Dialect: Send + Sync + 'static {
     const BYTES_OF: &'static str = "";
     /// What the session of whoever takes a copy is for; programs have sessions of their own.
     const TAKES: Purpose = Purpose::FencingTable;
-    /// The server's clock.
     const NOW: &'static str;
     /// Where the server's log stands, if it tells.
     const POSITION: &'static str;
-    /// The server's version.
     const VERSION: &'static str;
-    /// What a holder's secret is checked by.
+    /// How the migration's password is verified.
     const VERIFIER: Verifier;
     /// The commands that `doctor` prints for a lockout; none where it does not look for one.
     const REPAIR: Option<Repair> = None;
@@ -107,7 +105,7 @@ pub trait Dialect: Send + Sync + 'static {
     /// Refuses a text that is no verifier.
     fn check(verifier: &str) -> Answer<&str>;
 
-    /// How many sessions the holder may have at once, where the engine can limit them.
+    /// How many sessions the migration may have at once, where the engine can limit them.
     fn migration_sessions(spec: &DatabaseSpec) -> Option<u32> {
         Some(spec.access.connections())
     }
@@ -119,19 +117,16 @@ pub trait Reached: Send + Sync {
     /// Sees everybody's sessions.
     type Session: Sessions;
 
-    /// The session.
     fn session(&self) -> &Self::Session;
 
-    /// Who logged in.
     fn login(&self) -> &Login;
 
-    /// The server.
     fn instance(&self) -> &Instance;
 
     /// How the database is told from every other.
     fn identity(&self) -> String;
 
-    /// The server, with what its ledger rests on, for people.
+    /// The server, with what its fencing table depends on, for people.
     fn place(&self) -> String;
 
     /// Which line of primaries the server belongs to, where there can be several.
@@ -144,7 +139,7 @@ pub trait Reached: Send + Sync {
         true
     }
 
-    /// What the ledger holds, read without a lock.
+    /// The rows of the fencing table, read without a lock.
     async fn fencing_rows(&self) -> Answer<FencingRows>;
 
     /// The detail of the newest audit row of this `act`, database and rollout.
@@ -154,16 +149,14 @@ pub trait Reached: Send + Sync {
     async fn ask(&self, sql: &str) -> Answer<String>;
 }
 
-/// An act on logins and ledger: nobody else changes them until it ends. Dropped without an end, it says nothing in the ledger.
+/// An exclusive operation on logins and the fencing table. If it is dropped unfinished, it records nothing in the table.
 #[async_trait]
 pub trait Acting: Send + Sync {
-    /// What the ledger held when the act began.
+    /// The rows of the fencing table when the operation began.
     fn rows(&self) -> &FencingRows;
 
-    /// Writes a grant's row.
     async fn put_grant(&self, row: &GrantRow, login: &str) -> Answer<()>;
 
-    /// Writes the group's door.
     async fn put_lockout(&self, row: &LockoutRow) -> Answer<()>;
 
     /// Writes the group's last effect and ends the act.
@@ -176,13 +169,12 @@ pub trait Acting: Send + Sync {
 /// How a database is found, and who could be there.
 #[async_trait]
 pub trait Reach: Send + Sync {
-    /// The database as it was found.
     type Found: Reached;
     /// An act on it.
     type Act<'f>: Acting;
 
-    /// Logs in, and refuses a database that cannot be worked; with why instances do not answer that may take writes one day. Enough
-    /// to shut somebody out; what opens or proves needs them all.
+    /// Logs in, and refuses an unusable database. Also returns why instances that could become the primary do not answer.
+    /// That is enough to lock somebody out; unlocking and verifying need all instances.
     async fn find_answering(&self, purpose: Purpose) -> Answer<(Self::Found, Vec<Refusal>)>;
 
     /// The same, whatever became of the database: while a restore renames it there may be none of its name.
@@ -215,12 +207,11 @@ pub trait Reach: Send + Sync {
         Ok(None)
     }
 
-    /// Makes the ledger's database if it is missing: an act needs it.
+    /// Creates the fencing table's database if it is missing: every operation needs it.
     async fn with_fencing_table(found: Self::Found) -> Answer<Self::Found> {
         Ok(found)
     }
 
-    /// Begins an act.
     async fn begin<'f>(&self, found: &'f Self::Found) -> Answer<Self::Act<'f>>;
 
     /// Logins that can write in the database.
@@ -233,7 +224,6 @@ pub trait Reach: Send + Sync {
     async fn value(&self, found: &Self::Found, sql: &str) -> Answer<String>;
 }
 
-/// The database as an adapter finds it.
 type Found<A> = <A as Reach>::Found;
 
 /// Refuses while an instance does not answer.
@@ -241,7 +231,7 @@ fn all<F>((found, silent): (F, Vec<Refusal>)) -> Answer<F> {
     silent.into_iter().next().map_or(Ok(found), Err)
 }
 
-/// A grant lives on one timeline; after a fail-over a person judges what the new primary has.
+/// A migration attempt belongs to one timeline; after a failover a person must assess the new primary.
 fn same_timeline(rows: &FencingRows, work: &Work, found: &impl Reached) -> Answer<()> {
     let now = found.timeline();
     match rows.grant(&work.cluster, work.token) {
@@ -254,7 +244,6 @@ fn same_timeline(rows: &FencingRows, work: &Work, found: &impl Reached) -> Answe
 }
 
 impl<E: Default> LoginAdapter<E> {
-    /// An adapter for the database called `name` in the cluster file.
     pub fn new(name: DatabaseName, spec: DatabaseSpec, means: Means) -> Self {
         let secrets = GrantSecrets::new(&means.data);
         Self { name, spec, means, secrets, engine: E::default(), history: None, confined_to: None }
@@ -320,7 +309,7 @@ impl<E> LoginAdapter<E> {
         )
     }
 
-    /// The same for this step's grant, whose member the ledger knows from the moment in which it could get in.
+    /// The same for this step's attempt. The fencing table names its member from the moment that it could connect.
     pub(super) fn login_in(&self, rows: &FencingRows, work: &Work) -> Answer<String> {
         self.login_of(work.token, rows.grant(&work.cluster, work.token).map_or("", |row| &row.member))
     }

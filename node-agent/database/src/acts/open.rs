@@ -1,4 +1,4 @@
-//! Opening the door: exactly what was taken is given back, and read back.
+//! The unlock: exactly what was revoked is restored, and read back.
 
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
@@ -13,11 +13,11 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
 
-/// What a door has to give back, in the words of the engine's people.
+/// What an unlock has to restore, in the engine's own terms.
 pub struct RevokedAccess {
     /// Who or what is still kept out.
     pub missing: Vec<String>,
-    /// All of it, as it is when the door is open.
+    /// All of it, as it is when the database is unlocked.
     pub open: String,
     /// What is missing, as it is now.
     pub kept_out: String,
@@ -27,7 +27,7 @@ pub struct RevokedAccess {
     pub given: String,
 }
 
-/// How an engine gives back what its door took.
+/// How an engine restores the access that its lockout revoked.
 #[async_trait]
 pub trait Opens: Writes {
     /// Looks what is to be given back, and what of it is missing.
@@ -38,7 +38,7 @@ pub trait Opens: Writes {
         rows: &FencingRows,
     ) -> Answer<RevokedAccess>;
 
-    /// Gives it back, if the group keeps the door shut. Answers what the ledger keeps of it, and what the audit has to say.
+    /// Restores it, if the group has a lockout. Returns what the fencing table keeps of it, and the text for the audit.
     async fn give_back(
         &self,
         work: &Work,
@@ -56,7 +56,7 @@ pub trait Opens: Writes {
         None
     }
 
-    /// What was captured, read back; what the ledger holds beyond it is in the evidence.
+    /// The captured value, read back; anything more that the fencing table holds is in the evidence.
     fn read_back(work: &Work, rows: &FencingRows) -> Answer<String>;
 }
 
@@ -72,8 +72,8 @@ where
         if revoked.missing.is_empty() && standing == ActStatus::Again {
             return Ok(Precheck::AlreadyDone(self.open_proof(work, &found, &rows).await?));
         }
-        // A door found open is not enough: a statement that shuts it may still be under way. The ledger is shown this
-        // token, so that the late one is refused.
+        // Finding the database unlocked is not enough: a statement that locks it may still be under way. This token is
+        // written to the fencing table, so that the late statement is refused.
         if !is_locked_out(work, &rows) && !revoked.missing.is_empty() {
             // What somebody else took is not ours to give.
             return Ok(Precheck::Mismatch {
@@ -97,7 +97,7 @@ where
                 .refuse("this group has not locked out the database, so there is nothing to unlock"));
         }
         let (captured, detail) = self.give_back(work, &act, missing).await?;
-        // Before the ledger says that the step is done, so that no crash leaves them stopped.
+        // Before the fencing table records the step as done, so that no crash leaves the jobs stopped.
         self.start_jobs(&found).await?;
         act.put_lockout(&LockoutRow {
             group: work.cluster.clone(),

@@ -63,8 +63,8 @@ where
         Ok(())
     }
 
-    /// Strangers that are there now: those that may be ended, because a person gave up their address or a pooler keeps them
-    /// for nobody, and all others.
+    /// The unknown clients connected now: those that may be ended, because a person gave up their address or they are a
+    /// pooler's unused connections, and all others.
     pub(super) async fn unknown_clients(
         &self,
         work: &Work,
@@ -99,7 +99,8 @@ where
         Ok(done)
     }
 
-    /// Readings without a stranger, judged by one look at who can write: [`SAMPLES`] for a proof, one to fail early.
+    /// Requires readings without an unknown client: [`SAMPLES`] to verify, one to fail early. The writers
+    /// are read once.
     pub(crate) async fn prove_quiet(
         &self,
         found: &Found<Self>,

@@ -19,7 +19,6 @@ use lockkeeper_core::{
 pub struct Repair {
     /// Removes the temporary login of an attempt.
     pub remove_login: fn(&DatabaseSpec, &GrantRow, &str) -> String,
-    /// Unlocks the database.
     pub unlock: fn(&DatabaseName, &DatabaseSpec, &LockoutRow) -> Answer<String>,
 }
 

@@ -1,5 +1,5 @@
-//! The grant of a first start that stays in service is closed in two steps. The first ends it in the ledger, so that the door can
-//! open, and leaves the login alone. The second, with a token of its own, takes that away.
+//! The migration attempt of a first start that stays in service is closed in two steps. The first closes it in the fencing
+//! table, which allows the unlock, and keeps the login. The second, with its own token, removes the login.
 
 use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
 use crate::{
@@ -27,8 +27,8 @@ where
         work.inputs.get(&StepValue::StayLogin.of(&self.name)).map(String::as_str)
     }
 
-    /// Closes the grant in the ledger alone, and answers whether it did. Not where an earlier attempt has begun to shut the holder
-    /// out, and not on another primary than the one that was upgraded.
+    /// Closes the attempt in the fencing table only, and returns whether it did. It does not if an earlier try has begun to
+    /// lock the migration out, or if the primary is not the one that was upgraded.
     pub(super) async fn keep_login(&self, work: &Work, found: &Found<Self>) -> Answer<bool> {
         if !self.stays(work) {
             return Ok(false);

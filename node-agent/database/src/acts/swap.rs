@@ -34,7 +34,7 @@ pub trait Swaps: Copies {
         Ok(true)
     }
 
-    /// What is left to do when the ledger shows the set as restored.
+    /// What is left to do once the fencing table shows the backup as restored.
     async fn after_swap(&self, _found: &Self::Found, _work: &Work) -> Answer<()> {
         Ok(())
     }
@@ -57,22 +57,21 @@ pub trait Swaps: Copies {
         Ok(Vec::new())
     }
 
-    /// Drops one of them.
     async fn drop_kept(&self, _found: &Self::Found, _failed: FailedDatabase<'_>, name: &str) -> Answer<()> {
         Err(DatabaseCode::Unsupported.refuse(format!("{name} can only be dropped by hand")))
     }
 }
 
-/// The act that changes the live database, under a door that this group keeps shut.
+/// The operation that changes the live database, during this group's lockout.
 pub struct Restoring<'f, A: Reach + 'f> {
     /// Holds the lock.
     pub act: A::Act<'f>,
-    /// The door as the ledger gets it.
+    /// The lockout row to be written to the fencing table.
     pub lockout: LockoutRow,
 }
 
 impl<'f, A: Reach> Restoring<'f, A> {
-    /// Begins the act; none when the ledger says that it was done.
+    /// Begins the operation; none if the fencing table says that it was done.
     pub async fn begin(adapter: &A, work: &Work, found: &'f A::Found) -> Answer<Option<Self>> {
         let act = adapter.begin(found).await?;
         if act.rows().may_restore(&work.cluster, work.token)? == ActStatus::Again {
@@ -140,7 +139,7 @@ where
         })
     }
 
-    /// The proof that the set is restored; none while the ledger does not say so.
+    /// The evidence that the backup is restored; none until the fencing table says so.
     async fn restored(&self, work: &Work, action: &DatabaseAction) -> Answer<Option<Done>> {
         let set = self.set_of(work, action)?;
         let proof = set.proven_in(work.rollout)?;
@@ -166,7 +165,7 @@ where
         Ok(Some(with_schema_version(self, &self.name, work, done).await))
     }
 
-    /// Reads the restored database once more, under its own name: while the door is shut it holds what the set holds.
+    /// Reads the restored database again, under its own name: during the lockout it must equal the backup.
     async fn swap_proof(
         &self,
         found: &Found<Self>,

@@ -1,4 +1,5 @@
-//! The step that makes a holder's secret, for every engine with logins: all of it happens on the holder's host.
+//! The step that creates the migration's password, for every engine with logins. It runs entirely on the
+//! migrating node.
 
 use crate::{
     Answer,

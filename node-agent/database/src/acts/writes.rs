@@ -33,7 +33,6 @@ pub enum RowChange {
 }
 
 impl RowChange {
-    /// The count, if there is one.
     pub const fn rows(self) -> Option<u64> {
         if let Self::Rows(rows) = self { Some(rows) } else { None }
     }
@@ -109,7 +108,7 @@ where
         Ok(!standing.is_empty() && self.unwritten(found).await? == standing)
     }
 
-    /// For the door: that nothing was written since the backup of this rollout, if it was taken before.
+    /// For the lockout: checks that nothing was written since this rollout's backup, if there is one already.
     pub(crate) async fn written_since(&self, work: &Work, found: &Found<Self>) -> Answer<String> {
         let Some(counter) = work.inputs.get(&StepValue::BackupMark.of(&self.name)) else {
             return Ok("no backup of this rollout to compare with".to_owned());
@@ -172,8 +171,8 @@ where
         }))
     }
 
-    /// How many rows were written since the door was reopened in this rollout, and then those outside the exempt tables;
-    /// nothing if it was not.
+    /// How many rows were written since this rollout's unlock, and then how many of them outside the exempt tables;
+    /// nothing if there was no unlock.
     pub(super) async fn loss(&self, work: &Work, found: &Found<Self>) -> Answer<Vec<(String, String)>> {
         let Some(earlier) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else {
             return Ok(Vec::new());
@@ -188,8 +187,8 @@ where
         Ok(outputs)
     }
 
-    /// Adds where the writes stand, for whoever judges what the grant leaves. The first grant's reading counts for all of them, until
-    /// a set is put back.
+    /// Adds the write counters, to determine later whether the attempt modified the database. The first attempt's reading
+    /// holds for all attempts, until a backup is restored.
     pub(super) async fn noting_held(&self, work: &Work, found: &Found<Self>, mut done: Done) -> Done {
         if !work.inputs.contains_key(&StepValue::HeldMark.of(&self.name))
             && self.written_since(work, found).await.is_ok()
@@ -223,7 +222,7 @@ impl<E> LoginAdapter<E> {
         blocking(opened).await.map(|set| set.manifest.standing).unwrap_or_default()
     }
 
-    /// What the set was proven to hold with which the holder of a grant begins; empty if that is not known.
+    /// The verified content of the backup from which the migration starts; empty if unknown.
     pub(crate) async fn proven_content(&self, work: &Work) -> String {
         match &work.action {
             Action::AdmitMigration(action) | Action::CloseGrant(action) => {

@@ -1,8 +1,8 @@
-//! What an attempt left in a database, as it is told when its holder is proven out.
+//! What an attempt left in a database, reported once the migration is verified to be locked out.
 //!
-//! The schema's version says whether an upgrade is finished, not whether one was begun: most tools change rows first and write
-//! the version last. So a version that reads as before is told as such only when nothing was written that stayed. Otherwise the
-//! answer says so, is no version any more, and every judge takes the database for touched.
+//! The schema's version says whether an upgrade is finished, not whether one was begun: most tools change rows first and
+//! write the version last. So an unchanged version is reported as such only if no write has lasted. Otherwise the answer says
+//! so and is no longer a version, so that every check counts the database as modified.
 
 use super::DatabaseAdapter;
 use crate::{
@@ -55,7 +55,7 @@ pub(crate) async fn proven_content(name: &DatabaseName, work: &Work, directory: 
     proof.map(|proof| proof.of_live().to_owned()).unwrap_or_default()
 }
 
-/// Adds what the attempt of a grant left as the output `judge.NAME`. `written` is only asked where the version reads as before.
+/// Adds what a migration attempt left as the output `judge.NAME`. `written` is only asked where the version reads as before.
 pub(crate) async fn left(
     name: &DatabaseName,
     work: &Work,
@@ -65,7 +65,7 @@ pub(crate) async fn left(
 ) -> Done {
     let plan = |value: StepValue| work.inputs.get(&value.of(name));
     let read = match read {
-        // Blanks around it are no other version, but whoever judges compares to the letter.
+        // Surrounding blanks do not make another version, but the later comparison is exact.
         Ok(value) if plan(StepValue::SchemaAfter).is_some_and(|after| same(&value, after)) => {
             Ok(match plan(StepValue::SchemaUnended) {
                 None => plan(StepValue::SchemaAfter).cloned().unwrap_or(value),
@@ -99,7 +99,7 @@ pub(crate) async fn left(
     with_schema_read(name, done, read)
 }
 
-/// What the attempt of a grant left: the schema's version as the output `judge.NAME`, and a sentence for the evidence.
+/// What a migration attempt left: the schema's version as the output `judge.NAME`, and a sentence for the evidence.
 /// A schema that cannot be read is told and leaves no output; then the attempt counts as having touched the database.
 pub(crate) async fn with_schema_version(
     adapter: &dyn DatabaseAdapter,

@@ -30,8 +30,8 @@ pub trait DatabaseAdapter: Send + Sync {
     /// Looks whether the effect is there.
     async fn postcheck(&self, work: &Work) -> Postcheck;
 
-    /// What the holder of the grant `work.token` fills into the upgrade tool's templates, by placeholder without
-    /// braces: `credential.user`, `credential.password`, `credential.host`, `credential.port`, `credential.database`
+    /// The values for the upgrade tool's templates in the attempt `work.token`, by placeholder without braces:
+    /// `credential.user`, `credential.password`, `credential.host`, `credential.port`, `credential.database`
     /// (PostgreSQL, MariaDB), `database.NAME.path` (SQLite).
     async fn migration_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure>;
 
@@ -50,8 +50,8 @@ pub trait DatabaseAdapter: Send + Sync {
         self.capabilities().await
     }
 
-    /// Tries from this host what the holder of a grant does first: to enter with a login that was made a moment ago. Leaves
-    /// nothing behind. None where the server does not tell logins by where they come from.
+    /// Tries from this host what a migration does first: to connect with a newly created login. Leaves nothing behind. None
+    /// if the server does not distinguish logins by where they come from.
     async fn enter_as_upgrader(&self) -> Option<Result<String, Failure>> {
         None
     }
@@ -69,8 +69,8 @@ pub trait DatabaseAdapter: Send + Sync {
     /// Other tools' locks in the database and who could hold them. Reads only; nothing is ever released.
     async fn foreign_locks(&self) -> Result<ForeignLocks, Failure>;
 
-    /// What the boot guard asks: whether anybody upgrades, by the ledger, and the schema's version by `schema` (empty:
-    /// not asked). Changes nothing; instances that do not answer do not matter as long as the one that takes writes does.
+    /// For the boot guard: whether the fencing table shows an upgrade, and the schema's version by `schema` (empty: not
+    /// asked). Changes nothing. Only the writable instance has to answer.
     async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure>;
 
     /// What has been written since the rollout with these `outputs` unlocked the database. Users may be working.
@@ -92,7 +92,7 @@ pub trait DatabaseAdapter: Send + Sync {
         Ok(None)
     }
 
-    /// Refuses where the last effect in the ledger is none of this group's log. Changes nothing.
+    /// Refuses if the last effect in the fencing table is not in this group's log. Changes nothing.
     async fn look_group(&self, work: &Work) -> Answer<()>;
 
     /// As [`DatabaseAdapter::look_group`], and marks this effect as the last one, in one act.
@@ -138,9 +138,8 @@ pub trait DatabaseAdapter: Send + Sync {
         Ok(())
     }
 
-    /// Looks once, while the grant of `work` is open, at who is in the database: a session that is neither the holder's nor
-    /// declared is ended, and the refusal names it. Nothing to see where each grant has a place of its own that nobody
-    /// else is told.
+    /// Checks the sessions once, while the attempt of `work` is open. A session that is neither the migration's nor
+    /// declared is ended, and the refusal names it. Does nothing where each attempt has a private location.
     async fn watch(&self, _work: &Work) -> Answer<()> {
         Ok(())
     }
@@ -150,7 +149,7 @@ pub trait DatabaseAdapter: Send + Sync {
         Ok(None)
     }
 
-    /// Reads the schema's version and judges it. `ended_well`: the upgrade tool's exit was a success.
+    /// Reads the schema's version and determines its state. `ended_well`: the upgrade tool exited with success.
     async fn schema_state(
         &self,
         probe: &SchemaProbe,
@@ -161,10 +160,9 @@ pub trait DatabaseAdapter: Send + Sync {
     }
 }
 
-/// What the boot guard asks of a database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BeforeStart {
-    /// Grants that are not closed and doors that are not open, of any group, for people.
+    /// Unclosed migration attempts and lockouts of any group, for people.
     pub busy: Vec<String>,
     /// The schema's version; none if it was not asked.
     pub schema: Option<String>,

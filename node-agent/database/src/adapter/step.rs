@@ -39,7 +39,7 @@ impl<'a> Step<'a> {
     }
 }
 
-/// The holder of the grant a step belongs to, as the log has it.
+/// The migrating node of the step's attempt, according to the log.
 fn migrating_node(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
     match work.grants.get(name) {
         Some((member, token)) if *token == work.token => Ok(member.clone()),
@@ -52,8 +52,8 @@ fn migrating_node(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
     }
 }
 
-/// The holder's name, for the one who works its door: that must be somebody else, so that a frozen holder can be shut out,
-/// unless the plan has no other agent for the database.
+/// The migrating node's name, for the agent that manages the lockout. That must be another agent, so that a frozen
+/// migrating node can be locked out, unless the plan has no other agent for the database.
 pub(crate) fn other_migrating_node(name: &DatabaseName, work: &Work) -> Answer<String> {
     let migrator = migrating_node(name, work)?;
     if migrator == work.me && !work.inputs.contains_key(lockkeeper_core::rollout::assignment::SOLE_AGENT) {

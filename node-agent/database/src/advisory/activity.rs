@@ -125,9 +125,9 @@ pub trait Activity: Logins {
 
 #[async_trait]
 impl<E: Activity> Sessions for AdvisorySession<E> {
-    /// A session may use every database that its login has a way into, so those count, and those without an account. One that
-    /// works in another database does not, if its login came there by other privileges: the door takes those on this one alone,
-    /// and a write from there shows in what was written.
+    /// A session can use every database that its login has access to, so those sessions count, as do those without an
+    /// account. One that works in another database by other privileges does not: the lockout revokes only those on this
+    /// database, and a write from there is noticed as a write.
     async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
         let accounts = E::accounts(self, database).await?;
         let outside = |seen: &DatabaseSession, place: SessionLocation| {

@@ -1,9 +1,9 @@
-//! The grant ledger: a small database of our own beside the target. It is *advisory*: accounts change by themselves, not in
-//! one transaction with the ledger's rows.
+//! The fencing table: a small database of our own beside the target. It is *advisory*: account changes commit by
+//! themselves, not in one transaction with its rows.
 //!
-//! Every act is one connection that holds one lock of the server from its first look to its last row: whoever lost the
-//! lock has lost the connection, and with it the way to change an account. What is to be done is written before it is done,
-//! so that a crash in between leaves a door that is shutting or a grant that is opening, which the rules know.
+//! Each operation uses one connection, which holds a server lock from the first read to the last write. An agent that has
+//! lost the lock has lost the connection, and so cannot change an account. The intent is written first, so a crash leaves a
+//! lockout that is `Locking` or an attempt that is `Opening`, both of which the rules handle.
 
 use super::session::{AdvisorySession, Protocol, Purpose};
 use crate::{
@@ -21,15 +21,15 @@ use lockkeeper_core::{
     rollout::Mark,
 };
 
-/// Name of the ledger's database, and of the lock of whoever acts. One lock a server: accounts are shared by its databases.
+/// Name of the fencing table's database, and of the lock. There is one lock per server, as its databases share accounts.
 pub const FENCING_DATABASE: &str = "lockkeeper";
 
-/// How an engine keeps the ledger, and the lock that goes with it.
+/// How an engine stores the fencing table, and the lock that goes with it.
 #[async_trait]
 pub trait FencingTable: Protocol {
-    /// What stands before the name of a table of the ledger.
+    /// The prefix of the table names in the fencing database.
     const SCHEMA: &'static str;
-    /// Answers `1` when the ledger's tables are there.
+    /// Returns `1` if the fencing tables exist.
     const MADE: &'static str;
 
     /// Logs in to a server that has, or had, a database `name`.
@@ -46,17 +46,14 @@ pub trait FencingTable: Protocol {
     /// Refuses when the lock is not the session's any more.
     async fn still_ours(session: &AdvisorySession<Self>) -> Answer<()>;
 
-    /// Lets go of the lock.
     async fn release(session: &AdvisorySession<Self>) -> Answer<()>;
 
-    /// Makes the ledger's tables.
     async fn make(server: &AdminServer<Self>, login: &Login) -> Answer<()>;
 
-    /// Refuses when the ledger knows this database on another host or port: the ledger is copied with the server's files,
-    /// so one of both is a copy.
+    /// Refuses if the fencing table knows this database on another host or port: the table is copied with the server's
+    /// files, so one of the two is a copy.
     async fn same_place(server: &AdminServer<Self>) -> Answer<()>;
 
-    /// A text literal.
     fn literal(text: &str) -> String;
 
     /// A column that holds a number, as text.
@@ -65,10 +62,8 @@ pub trait FencingTable: Protocol {
     /// Writes where the database is.
     fn put_place(server: &AdminServer<Self>) -> String;
 
-    /// Writes a grant's row.
     fn put_grant(database: &str, row: &GrantRow, login: &str) -> String;
 
-    /// Writes a group's door.
     fn put_lockout(database: &str, row: &LockoutRow) -> String;
 
     /// Writes a group's last effect.
@@ -77,7 +72,6 @@ pub trait FencingTable: Protocol {
 
 /// The server, with a session that may change accounts.
 pub struct AdminServer<E: Protocol> {
-    /// The connection.
     pub session: AdvisorySession<E>,
     /// How it was reached.
     pub instance: Instance,
@@ -89,7 +83,7 @@ pub struct AdminServer<E: Protocol> {
     pub fingerprint: String,
 }
 
-/// What the ledger holds, read without a lock; nothing when the server has none.
+/// The rows of the fencing table, read without a lock; empty if the server has none.
 pub async fn look<E: FencingTable>(server: &AdminServer<E>) -> Answer<FencingRows> {
     if server.session.value(E::MADE).await? != "1" {
         return Ok(FencingRows::default());
@@ -120,7 +114,7 @@ pub async fn last_audited<E: FencingTable>(
 /// One act: nobody else acts on the server's accounts until its end or the end of the session.
 pub struct AccountLock<'s, E: Protocol> {
     server: &'s AdminServer<E>,
-    /// What the ledger held when the lock was got.
+    /// The rows of the fencing table when the lock was acquired.
     pub rows: FencingRows,
 }
 
@@ -148,7 +142,7 @@ impl<'s, E: FencingTable> AccountLock<'s, E> {
         E::still_ours(self.session()).await
     }
 
-    /// What the group's doors of this server's other databases keep out, as they captured it.
+    /// What the group's lockouts of this server's other databases have captured.
     pub async fn captured_elsewhere(&self, group: &ClusterId) -> Answer<Vec<String>> {
         self.session()
             .column(&format!(
@@ -161,7 +155,6 @@ impl<'s, E: FencingTable> AccountLock<'s, E> {
             .await
     }
 
-    /// Ends the act.
     pub async fn release(self) -> Answer<()> {
         E::release(self.session()).await
     }

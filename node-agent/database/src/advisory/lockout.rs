@@ -1,5 +1,5 @@
-//! How accounts are kept out and let in one after the other. What is to be done is in the ledger before it is done, and what opens
-//! is the last, checked statement.
+//! How accounts are locked out and admitted one by one. The intent is written to the fencing table first, and the statement
+//! that admits somebody comes last and is checked.
 
 use super::{
     ConnectedServer, Engine,
@@ -94,8 +94,8 @@ impl<E: Engine> Admits for LoginAdapter<E> {
                 self.withdraw(work, act, login).await?;
             }
             migration_account(&E::accounts(act.session(), &self.spec.name).await?, login, &self.spec.name)?;
-        // Logins bear no mark, so the ledger says whose it is: it knows the grant before there is a login.
-        // Of databases that are migrated together, the first has made it.
+        // Logins bear no mark, so the fencing table says whose it is: it has the attempt before the login exists. Of
+        // databases that are migrated together, the first has created the login.
         } else if self.spec.access.migrated_with.is_none()
             && act.rows.grant(&work.cluster, work.token).is_none()
             && E::is_off(act.session(), login).await?.is_some()
@@ -256,7 +256,7 @@ impl<E: Engine> LoginAdapter<E> {
         Ok(())
     }
 
-    /// Whether a holder's login is the site's, which is neither made nor dropped.
+    /// Whether the migration's login is the site's own, which is neither created nor dropped.
     fn is_declared(&self, login: &str) -> bool {
         self.spec.access.migration_accounts.values().any(|account| account == login)
     }
@@ -301,8 +301,8 @@ impl<E: Engine> LoginAdapter<E> {
     }
 }
 
-/// Accounts that could enter this database and are locked already, by the doors of the group's other databases: each door
-/// must know what it keeps out.
+/// Accounts with access to this database that the group's lockouts of other databases have locked already. Each lockout
+/// must list all that it keeps out.
 async fn shared<E: FencingTable>(
     act: &AccountLock<'_, E>,
     work: &Work,
@@ -330,7 +330,7 @@ fn migration_account<'a>(accounts: &'a [Account], login: &str, database: &str) -
     }
 }
 
-/// Whether this group ever made the login of the grant: only a grant that was let in names its holder.
+/// Whether this group ever created the attempt's login: only an admitted attempt names its migrating node.
 fn is_ours(work: &Work, rows: &FencingRows) -> bool {
     rows.grant(&work.cluster, work.token).is_some_and(|row| !row.member.is_empty())
 }

@@ -9,10 +9,10 @@ use async_trait::async_trait;
 use lockkeeper_core::{cluster::DatabaseSpec, ids::ClusterId};
 use std::collections::BTreeSet;
 
-/// What an engine knows of logins, and does to them. Statements are run by whoever holds the ledger's lock.
+/// How an engine reads and changes logins. Statements run in the session that holds the fencing table's lock.
 #[async_trait]
 pub trait Logins: FencingTable {
-    /// What is said of a holder's login that is not dropped.
+    /// What is reported of a migration's login that is not dropped.
     const KEPT: &'static str;
 
     /// Every account of the server, with what it may do in `database`.
@@ -43,8 +43,8 @@ pub trait Logins: FencingTable {
         Ok(())
     }
 
-    /// Waits until nothing is under way that accounts began before they were kept out. `accounts` are all that the door took, also
-    /// in an earlier attempt.
+    /// Waits for the end of what accounts began before they were locked out. `accounts` are all that the lockout covers,
+    /// including those of an earlier try.
     async fn settled(
         _session: &AdvisorySession<Self>,
         _database: &str,
@@ -96,23 +96,21 @@ pub trait Logins: FencingTable {
         false
     }
 
-    /// Refuses when the holder could open the door by what it gets with the database.
+    /// Refuses if the rights that come with the database would let the migration lift the lockout.
     async fn harmless_owner(session: &AdvisorySession<Self>, spec: &DatabaseSpec) -> Answer<()>;
 
-    /// What makes the holder's login, kept out, with everything it needs in the database. Some of it may be there already,
-    /// of an act that crashed.
+    /// Statements that create the migration's login, disabled, with all it needs in the database. After a crash, some of
+    /// that may exist already.
     fn made(spec: &DatabaseSpec, login: &str, verifier: &str) -> Vec<String>;
 
-    /// Drops the holder's login, unless something would stop working without it. Answers what became of it.
+    /// Drops the migration's login, unless something would stop working without it. Returns what became of it.
     async fn unmake(session: &AdvisorySession<Self>, spec: &DatabaseSpec, login: &str) -> Answer<String>;
 }
 
-/// An account, as far as it matters here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     /// What it is called where it is kept out. MariaDB: `login@host`, with ` on DATABASE` if only that is taken from it.
     pub name: String,
-    /// What it logs in as.
     pub login: String,
     /// Whether it is kept out of the server.
     pub locked: bool,

@@ -1,6 +1,5 @@
-//! Databases with a server whose logins cannot change in one transaction with the ledger's rows: MariaDB and SQL Server.
-//! Here is what their acts have in common beside the order that all engines share. What one of them says and does is behind
-//! [`Engine`].
+//! Servers whose logins cannot change in one transaction with the fencing table: MariaDB and SQL Server. This module has
+//! what they share beyond the order common to all engines. What differs is behind [`Engine`].
 //!
 //! Every act keeps one connection and one lock of the server, and writes what it is about to do first.
 
@@ -41,9 +40,8 @@ use std::collections::BTreeSet;
 
 /// How an engine's people call things.
 pub struct Words {
-    /// The engine.
     pub engine: &'static str,
-    /// What is kept out by a door, with its article.
+    /// What a lockout disables, with its article.
     pub a_login: &'static str,
     /// What it is while it is kept out.
     pub off: &'static str,
@@ -56,7 +54,7 @@ pub struct Words {
 pub trait Engine: Activity + Catalog + Tables + Dialect {
     /// For texts that people read.
     const WORDS: Words;
-    /// Databases that are the server's or ours: whoever may write there could open the door.
+    /// The server's databases and ours: whoever can write there could lift the lockout.
     const RESERVED: &'static [&'static str];
 
     /// Whether several nodes may take writes, so that [`Engine::find`] chooses among them.
@@ -163,11 +161,8 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     }
 }
 
-/// The server as it was found.
 pub struct ConnectedServer<E: Protocol> {
-    /// With a session on it.
     pub server: AdminServer<E>,
-    /// Who logged in.
     pub login: Login,
 }
 

@@ -19,7 +19,6 @@ pub const EVICTION: Duration = Duration::from_secs(20);
 /// Limit of one question to a peer, whose session may allow statements of hours.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// How often the membership of a slow peer is checked.
 const MEMBERSHIP_POLL: Duration = Duration::from_secs(2);
 
 /// Precedes the per-node entries of a write counter.
@@ -27,9 +26,7 @@ const PER_NODE: &str = "per node ";
 
 /// Another node of the cluster.
 pub struct Peer<E: Protocol> {
-    /// Its address.
     pub instance: Instance,
-    /// A session on it.
     pub session: AdvisorySession<E>,
     /// Identifies the server, also across restarts.
     pub server: String,

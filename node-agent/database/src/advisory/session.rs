@@ -41,7 +41,6 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     async fn ask(connection: &mut Self::Connection, sql: &str) -> Result<Vec<Row>, Failed>;
 }
 
-/// One logged-in connection.
 pub struct AdvisorySession<E: Protocol> {
     /// Taken while a statement runs: one whose answer nobody waited for is never used again.
     connection: Mutex<Option<E::Connection>>,

@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Whether a server counts writes by login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Counting {
-    /// It does.
     On,
     /// We can switch it on.
     Off,

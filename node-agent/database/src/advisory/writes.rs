@@ -72,7 +72,7 @@ impl<E: Engine> Writes for LoginAdapter<E> {
                 return Ok(Written::Nothing("by the server's statistics nothing was written"));
             }
             Some((content, _)) => content.to_owned(),
-            // Its holder was never let in, or by an earlier build.
+            // The migration was never admitted, or was admitted by an earlier build.
             None if self.is_as_backed_up(work, found).await? => return Ok(Written::Nothing(SINCE_BACKUP)),
             None => self.proven_content(work).await,
         };

@@ -34,7 +34,6 @@ impl Description {
         Self(sections.collect())
     }
 
-    /// How many lines there are.
     pub fn lines(&self) -> usize {
         self.0.values().map(Vec::len).sum()
     }

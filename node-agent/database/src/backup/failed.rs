@@ -2,7 +2,6 @@
 
 use lockkeeper_core::ids::{RolloutId, Token};
 
-/// Which one is meant.
 #[derive(Debug, Clone, Copy)]
 pub struct FailedDatabase<'a> {
     /// The backup that took its place.

@@ -20,7 +20,6 @@ pub const DUMP_OF: &str = "dump of";
 pub struct Manifest {
     /// [`FORMAT`].
     pub format: u32,
-    /// Name of the set.
     pub set: String,
     /// The database, by its name in the cluster file.
     pub database: DatabaseName,
@@ -30,9 +29,7 @@ pub struct Manifest {
     pub server: String,
     /// The group that took it.
     pub cluster: ClusterId,
-    /// In which rollout.
     pub rollout: RolloutId,
-    /// Under which token.
     pub token: Token,
     /// By the database's clock, ISO 8601.
     pub taken_at: String,
@@ -75,7 +72,6 @@ impl Manifest {
 /// One file, or one directory of files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileEntry {
-    /// Its size.
     pub bytes: u64,
     /// BLAKE3 of its content.
     pub blake3: Digest,
@@ -110,9 +106,7 @@ pub struct BackupVerification {
     pub format: u32,
     /// BLAKE3 of the manifest it is about.
     pub manifest: Digest,
-    /// In which rollout.
     pub rollout: RolloutId,
-    /// Under which token.
     pub token: Token,
     /// By the database's clock, ISO 8601.
     pub proven_at: String,
@@ -142,7 +136,6 @@ pub struct Reprinted {
 }
 
 impl Reprinted {
-    /// Whether nothing was said.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -16,15 +16,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Name of the manifest inside a set.
 const MANIFEST: &str = "manifest.json";
-/// Name of the proof inside a set.
 const PROOF: &str = "proof.json";
 
 /// A set that is being made; nobody takes it for a set.
 #[derive(Debug)]
 pub struct Draft {
-    /// Where its files are put.
     pub directory: PathBuf,
     set: PathBuf,
 }
@@ -32,9 +29,7 @@ pub struct Draft {
 /// A whole set, as far as its manifest can be read.
 #[derive(Debug, Clone)]
 pub struct BackupSet {
-    /// Where it is.
     pub directory: PathBuf,
-    /// What it says of itself.
     pub manifest: Manifest,
     /// BLAKE3 of the manifest's bytes, which names all the rest.
     pub digest: Digest,

@@ -68,7 +68,6 @@ pub fn ask(plan: &Plan, name: &DatabaseName, query: &str) -> String {
     }
 }
 
-/// Who is in.
 pub fn sessions(plan: &Plan, name: &DatabaseName) -> Vec<String> {
     let Some(spec) = spec(plan, name) else { return unknown(name) };
     match spec.engine {
@@ -137,7 +136,7 @@ pub fn lock_out(plan: &Plan, name: &DatabaseName) -> Vec<String> {
 }
 
 fn end_sessions(spec: &DatabaseSpec, login: Option<&str>) -> String {
-    // The owner's rights that a holder acts by reach across databases.
+    // The owner's rights, with which a migration acts, reach across databases.
     let whose = match login {
         Some(login) => format!("usename = {}", sql::literal(login)),
         None => format!("datname = {}", sql::literal(&spec.name)),
@@ -260,7 +259,7 @@ pub fn open(plan: &Plan, name: &DatabaseName, captured: Option<&str>) -> Vec<Str
     }
 }
 
-/// Takes the way in of a grant's holder away. Before anything else is given back.
+/// Revokes the migration's access. This comes before any other access is restored.
 pub fn lock_out_migration(plan: &Plan, name: &DatabaseName, token: Token) -> Vec<String> {
     let Some(spec) = spec(plan, name) else { return unknown(name) };
     match spec.engine {

@@ -18,7 +18,7 @@ use lockkeeper_core::{
 };
 use std::ops::ControlFlow;
 
-/// The adapter of the database called `name` in the cluster file; refused when its engine has no such door.
+/// The adapter of the database called `name` in the cluster file; refused if its engine lacks that lockout method.
 pub fn adapter(
     name: &DatabaseName,
     spec: &DatabaseSpec,

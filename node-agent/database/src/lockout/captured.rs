@@ -1,4 +1,4 @@
-//! What a `login` door took and must give back, as the text that is journalled, replicated and read back.
+//! What a `login` lockout disabled and must restore, as the text that is journalled, replicated and read back.
 
 use super::fencing_table::{FencingRows, LockoutState};
 use crate::shared::refusal::{Answer, DatabaseCode};
@@ -9,11 +9,10 @@ use std::collections::BTreeSet;
 /// Largest captured value the log takes, in bytes; see `Precheck::Ready`.
 pub const CAPTURED_MAX: usize = 4096;
 
-/// Logins that could log in before the door was shut. One text for one set: sorted, no spaces.
+/// Logins that could log in before the lockout. Equal sets have equal texts: sorted, no spaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CapturedLogins {
-    /// Their names.
     pub logins: BTreeSet<String>,
 }
 
@@ -55,13 +54,13 @@ pub fn taken(work: &Work, rows: &FencingRows, now: BTreeSet<String>) -> Answer<C
     Ok(captured)
 }
 
-/// Whether the group keeps the door shut now.
+/// Whether the group has a lockout now.
 pub fn is_locked_out(work: &Work, rows: &FencingRows) -> bool {
     rows.lockout(&work.cluster).is_some_and(|lockout| lockout.state != LockoutState::Open)
 }
 
-/// What is to be given back: what the ledger says is taken, of which the step's captured value must be a part. When
-/// nothing is taken, because the door was never shut or an earlier act opened it, the captured value itself.
+/// What to restore: what the fencing table lists as disabled, which must include the step's captured value. If it lists
+/// nothing, because there was no lockout or it was lifted already, the captured value itself.
 pub fn wanted(work: &Work, rows: &FencingRows) -> Answer<BTreeSet<String>> {
     let captured = CapturedLogins::parse(work.captured.as_deref().unwrap_or_default())?.logins;
     let taken = match rows.lockout(&work.cluster) {

@@ -1,7 +1,7 @@
-//! The grant ledger's rule: which act a token still allows, given what the ledger holds.
+//! The fencing rules: which operations a token still allows, given the rows of the fencing table.
 //!
 //! Pure. Each engine reads its rows under a lock, asks here, acts, and writes its row in the same transaction.
-//! Acts that shut are allowed whenever they cannot harm; acts that open are the checked ones.
+//! Operations that revoke access are allowed whenever they cannot harm; those that give access are the checked ones.
 
 use crate::shared::refusal::{Answer, DatabaseCode};
 use lockkeeper_agent::host::Work;
@@ -10,21 +10,20 @@ use lockkeeper_core::{
     rollout::{Mark, Marks},
 };
 
-/// Where a grant stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GrantState {
-    /// Its holder is being let in (engines whose act is not one transaction).
+    /// The migration is being admitted (on engines where that is not one transaction).
     Opening,
-    /// Its holder may be in the database.
+    /// The migration may be connected.
     Open,
-    /// No new session of its holder can begin; that none is left is not yet proven.
+    /// The migration cannot open a new session; that none is left is not verified yet.
     Closing,
-    /// Its holder is proven out, or never got in. Final.
+    /// The migration is verified to be out, or was never admitted. Final.
     Closed,
 }
 
 impl GrantState {
-    /// The word in the ledger.
+    /// The value stored in the fencing table.
     pub const fn as_str(self) -> &'static str {
         match self {
             GrantState::Opening => "opening",
@@ -34,7 +33,7 @@ impl GrantState {
         }
     }
 
-    /// Reads the word in the ledger.
+    /// Parses the value stored in the fencing table.
     pub fn parse(text: &str) -> Answer<Self> {
         match text {
             "opening" => Ok(GrantState::Opening),
@@ -47,12 +46,11 @@ impl GrantState {
     }
 }
 
-/// Where a door stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockoutState {
-    /// It is being shut (engines whose act is not one transaction).
+    /// The lockout is being applied (on engines where that is not one transaction).
     Locking,
-    /// Everybody but the holder of an open grant is kept out.
+    /// Everybody but the login of an open migration attempt is locked out.
     Locked,
     /// What was taken is given back.
     Open,
@@ -68,7 +66,7 @@ impl LockoutState {
         }
     }
 
-    /// The word in the ledger.
+    /// The value stored in the fencing table.
     pub const fn as_str(self) -> &'static str {
         match self {
             LockoutState::Locking => "shutting",
@@ -77,7 +75,7 @@ impl LockoutState {
         }
     }
 
-    /// Reads the word in the ledger.
+    /// Parses the value stored in the fencing table.
     pub fn parse(text: &str) -> Answer<Self> {
         match text {
             "shutting" => Ok(LockoutState::Locking),
@@ -89,18 +87,14 @@ impl LockoutState {
     }
 }
 
-/// One grant in the ledger.
+/// One migration attempt in the fencing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantRow {
-    /// Whose.
     pub group: ClusterId,
-    /// The grant's token.
     pub token: Token,
-    /// Of which rollout.
     pub rollout: RolloutId,
-    /// The holder's name, for people.
+    /// The migrating node's name, for people.
     pub member: String,
-    /// Where it stands.
     pub state: GrantState,
     /// PostgreSQL: the timeline it was opened on; elsewhere 0.
     pub timeline: u64,
@@ -108,14 +102,12 @@ pub struct GrantRow {
     pub file: String,
 }
 
-/// A group's door in the ledger.
+/// A group's lockout in the fencing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockoutRow {
-    /// Whose.
     pub group: ClusterId,
     /// Token of the last act on it.
     pub token: Token,
-    /// Where it stands.
     pub state: LockoutState,
     /// What was taken and must be given back.
     pub captured: String,
@@ -123,19 +115,19 @@ pub struct LockoutRow {
     pub live: String,
 }
 
-/// All the ledger holds on one database.
+/// All that the fencing table holds on one database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FencingRows {
     /// Grants of all groups.
     pub grants: Vec<GrantRow>,
-    /// At most one door a group.
+    /// At most one per group.
     pub lockouts: Vec<LockoutRow>,
     /// The last effect of each group.
     pub marks: Vec<(ClusterId, Mark)>,
 }
 
 impl FencingRows {
-    /// What says that somebody upgrades the database: grants that are not closed, doors that are not open.
+    /// The signs of an upgrade in progress: unclosed migration attempts, and lockouts.
     pub fn busy(&self) -> Vec<String> {
         let grants = self.grants.iter().filter(|grant| grant.state != GrantState::Closed).map(|grant| {
             let GrantRow { group, token, rollout, member, state, .. } = grant;
@@ -163,7 +155,7 @@ impl FencingRows {
 pub enum ActStatus {
     /// To be done.
     New,
-    /// The ledger says it was done; the world is looked at all the same.
+    /// The fencing table says that it was done; the actual state is still checked.
     Again,
 }
 
@@ -175,7 +167,7 @@ impl FencingRows {
         grants.chain(lockouts).max()
     }
 
-    /// The group's door, if it ever had one here.
+    /// The group's lockout row, if it ever had a lockout here.
     pub fn lockout(&self, group: &ClusterId) -> Option<&LockoutRow> {
         self.lockouts.iter().find(|row| row.group == *group)
     }
@@ -190,7 +182,7 @@ impl FencingRows {
         self.grants.iter().any(|row| row.group == *group && row.rollout == rollout)
     }
 
-    /// The grant's row in a new state. A grant the ledger never saw gets one, so that it can never be opened.
+    /// The attempt's row in a new state. An attempt that the table never saw gets one, so that it can never be opened.
     pub fn grant_in(&self, work: &Work, state: GrantState, timeline: u64) -> GrantRow {
         match self.grant(&work.cluster, work.token) {
             Some(row) => GrantRow { state, ..row.clone() },
@@ -206,7 +198,7 @@ impl FencingRows {
         }
     }
 
-    /// Whether the group may shut the door.
+    /// Whether the group may lock the database.
     pub fn may_lock_out(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         self.fresh(group, token, "lock out the database")?;
@@ -218,7 +210,7 @@ impl FencingRows {
         })
     }
 
-    /// Whether the holder of the grant `token` may be let in on `timeline`.
+    /// Whether the migration of the attempt `token` may be admitted.
     pub fn may_admit(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         // A closed grant says so in its own words, before its token is called stale.
@@ -254,8 +246,8 @@ impl FencingRows {
         })
     }
 
-    /// Whether the grant `token` may be closed. Closing shuts, so a lower token may close its own grant while no later one
-    /// follows it; a grant the ledger does not know is closed too, so that it can never be opened afterwards.
+    /// Whether the attempt `token` may be closed. Closing only revokes access, so a lower token may close its own attempt
+    /// while no later one follows it. An unknown attempt is closed too, so that it can never be opened afterwards.
     pub fn may_close(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         match self.grant(group, token) {
             Some(row) if row.is_not_closed() => Ok(ActStatus::New),
@@ -291,8 +283,8 @@ impl FencingRows {
         })
     }
 
-    /// Whether the group may put a restored database in the place of the failed one: only behind a door it keeps shut,
-    /// with every grant closed. The ledger goes on with this token, above all that was ever shown here.
+    /// Whether the group may replace the failed database with a restored one: only during its own lockout, with every
+    /// attempt closed. The fencing table continues with this token, which is above all that it has seen.
     pub fn may_restore(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         self.fresh(group, token, "restore")?;
@@ -317,10 +309,10 @@ impl FencingRows {
         }
     }
 
-    /// Whether this group may act as the one it is known as here, and with which mark; none if the ledger needs no other.
+    /// Whether this group may act as the one it is known as here, and with which mark; none if the table needs no other.
     ///
-    /// A ledger that knows nothing of the group, or an earlier effect of it, is a new one or was taken back, and is raised.
-    /// A generation is made by a person who answers for it that the one before is off.
+    /// A fencing table without the group, or with an earlier effect of it, is new or was restored, and is brought up to
+    /// date. The person who starts a generation answers for the previous one being off.
     pub fn may_act(
         &self,
         group: &ClusterId,
@@ -344,7 +336,7 @@ impl FencingRows {
         )))
     }
 
-    /// Refuses while another group holds a grant or the door, by its name.
+    /// Refuses, naming the group, while another group has a migration attempt or a lockout.
     pub fn nobody_else(&self, group: &ClusterId) -> Answer<()> {
         if let Some(row) = self.grants.iter().find(|row| row.group != *group && row.is_not_closed()) {
             return Err(DatabaseCode::ForeignGroup.refuse(format!(
@@ -382,7 +374,7 @@ fn not_below(highest: Option<Token>, token: Token, act: &str) -> Answer<()> {
 }
 
 impl GrantRow {
-    /// Whether its holder may still be in the database.
+    /// Whether the migration may still be connected.
     pub const fn is_not_closed(&self) -> bool {
         match self.state {
             GrantState::Opening | GrantState::Open | GrantState::Closing => true,
@@ -391,19 +383,18 @@ impl GrantRow {
     }
 }
 
-/// A mark's nonce in a ledger: neither engine has unsigned numbers.
+/// A mark's nonce as it is stored: neither engine has unsigned numbers.
 pub fn nonce_word(nonce: u64) -> String {
     format!("{nonce:016x}")
 }
 
-/// Reads a mark's nonce.
 pub fn parse_nonce(text: &str) -> Answer<u64> {
     u64::from_str_radix(text, 16).map_err(|_| {
         DatabaseCode::FencingTable.refuse(format!("the fencing table has the invalid nonce {text:?}"))
     })
 }
 
-/// Reads a token as a ledger that answers in texts holds it.
+/// Parses a token from the text columns of a fencing table.
 pub fn parse_token(generation: &str, index: &str) -> Answer<Token> {
     Ok(Token { generation: Generation(parse_count(generation)?), index: LogIndex(parse_count(index)?) })
 }

@@ -1,4 +1,4 @@
-//! The holder's secret: made here, kept here, never sent. Only its verifier leaves the host.
+//! The migration's password: created and kept here, never sent. Only its verifier leaves the host.
 //!
 //! `grants/<database>-<generation>-<index>/{secret,verifier}` below the agent's data directory, all 0700 and 0600.
 
@@ -21,7 +21,6 @@ const SECRET_BYTES: usize = 32;
 /// What an engine checks a secret by; it must not give the secret away.
 pub type Verifier = fn(&SecretString) -> String;
 
-/// Where the secrets of grants are kept.
 #[derive(Debug, Clone)]
 pub struct GrantSecrets {
     grants: PathBuf,
@@ -38,7 +37,7 @@ impl GrantSecrets {
         self.grants.join(format!("{database}-{}-{}", token.generation.0, token.index.0))
     }
 
-    /// The verifier minted for this grant, if there is one.
+    /// The verifier created for this attempt, if there is one.
     pub fn verifier(&self, database: &DatabaseName, token: Token) -> Answer<Option<String>> {
         match fs::read_to_string(self.directory(database, token).join("verifier")) {
             Ok(text) => Ok(Some(text)),
@@ -47,7 +46,7 @@ impl GrantSecrets {
         }
     }
 
-    /// The secret minted for this grant.
+    /// The password created for this attempt.
     pub fn secret(&self, database: &DatabaseName, token: Token) -> Answer<SecretString> {
         match fs::read_to_string(self.directory(database, token).join("secret")) {
             Ok(text) => Ok(SecretString::from(text)),

@@ -1,4 +1,4 @@
-//! The name of the login minted for one grant.
+//! The name of a migration attempt's temporary login.
 
 use crate::shared::refusal::{Answer, DatabaseCode};
 use lockkeeper_core::ids::{DatabaseName, Token};

@@ -8,7 +8,6 @@ use rand::Rng;
 use secrecy::{ExposeSecret, SecretString};
 use sha1::{Digest, Sha1};
 
-/// The verifier of `password`.
 pub fn verifier(password: &SecretString) -> String {
     written(&Sha1::digest(Sha1::digest(password.expose_secret().as_bytes())))
 }

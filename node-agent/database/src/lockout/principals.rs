@@ -1,4 +1,4 @@
-//! Who could enter a database, and what becomes of them when its door is shut. Who that is, an engine's catalog tells.
+//! Who could connect to a database, and what a lockout does with them. The engine's catalog says who they are.
 
 use crate::shared::{
     managed::PROVIDERS_ACCOUNT,
@@ -14,28 +14,26 @@ pub struct Connector {
     pub account: String,
     /// What it logs in as. PostgreSQL: the same; MariaDB has an account for each host that a login may come from.
     pub login: String,
-    /// Whether it could open the door by itself.
+    /// Whether it could lift the lockout by itself.
     pub superuser: bool,
 }
 
 /// What becomes of those who could enter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sorted {
-    /// Kept out while the door is shut.
+    /// Disabled during the lockout.
     pub disable: BTreeSet<String>,
     /// Left as they are, with the reason, for the evidence.
     pub keep: Vec<String>,
-    /// The same by name, but for superusers, whom no door keeps out.
+    /// The same by name, except superusers, whom no lockout keeps out.
     pub stay: BTreeSet<String>,
     /// The logins that are left as they are and can write.
     pub writing: BTreeSet<String>,
-    /// Superusers nobody declared.
     pub undeclared_superusers: Vec<String>,
 }
 
-/// Sorts those who could enter. A declared login stays only when it cannot write or is declared with host *and*
-/// program; a declared superuser stays because nothing but its name can be relied on, and its sessions are judged one
-/// by one.
+/// Sorts those who could connect. A declared login stays only if it cannot write or is declared with host *and*
+/// program. A declared superuser stays because only its name can be relied on; its sessions are classified one by one.
 pub fn sort(
     connectors: Vec<Connector>,
     writers: &BTreeSet<String>,
@@ -73,12 +71,12 @@ pub fn sort(
     sorted
 }
 
-/// Who is never disabled by us: the administrator and the holder of an open grant.
+/// Whom we never disable: the administrator and the login of an open migration attempt.
 pub fn ours(admin: &str, migration_login: Option<&str>) -> BTreeSet<String> {
     [Some(admin), migration_login].into_iter().flatten().map(str::to_owned).collect()
 }
 
-/// Refuses while somebody could open the door whatever it does.
+/// Refuses while somebody could lift any lockout.
 pub fn no_superusers(sorted: &Sorted) -> Answer<()> {
     if sorted.undeclared_superusers.is_empty() {
         return Ok(());
@@ -87,7 +85,7 @@ pub fn no_superusers(sorted: &Sorted) -> Answer<()> {
         .refuse(format!("superusers {} cannot be locked out", sorted.undeclared_superusers.join(", "))))
 }
 
-/// Refuses when somebody could log in although the door is shut.
+/// Refuses if somebody could log in despite the lockout.
 pub fn no_leak(sorted: &Sorted) -> Answer<()> {
     if sorted.disable.is_empty() {
         return Ok(());

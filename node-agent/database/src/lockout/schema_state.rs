@@ -1,4 +1,4 @@
-//! The judge: what a schema version says about an upgrade that may have happened.
+//! What a schema version says about an upgrade that may have happened.
 
 use lockkeeper_core::plan::action::SchemaProbe;
 use serde::{Deserialize, Serialize};
@@ -15,10 +15,10 @@ pub enum SchemaState {
     Touched,
 }
 
-/// Judges `value` by `probe`. Without an expected value after the upgrade, finished means: another value than before,
-/// not below it where there is an order, and the tool's exit was a success (`ended_well`). A value that was expected is proof by
-/// itself, unless it is also the one before. A fingerprint need not change, so there the exit alone decides; nor need a version that
-/// `may_stay`.
+/// Determines the state from `value` by `probe`. Without an expected value after the upgrade, finished means: another value
+/// than before, not below it where there is an order, and the tool's exit was a success (`ended_well`). An expected value is
+/// enough by itself, unless it is also the one before. A fingerprint need not change, so there the exit alone decides; nor
+/// need a version that `may_stay`.
 pub fn schema_state(probe: &SchemaProbe, value: &str, ended_well: bool) -> SchemaState {
     let expected = !probe.after.trim().is_empty();
     let is_expected = same(value, &probe.after);

@@ -1,5 +1,5 @@
-//! Who is in a database with a server: sessions judged one by one, and ended where that is allowed. How an engine lists
-//! and ends them is the engine's.
+//! The sessions in a server's database: classified one by one, and ended where that is allowed. Each engine has its own
+//! way to list and end them.
 
 use crate::shared::{
     managed::PROVIDERS_SESSION,
@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use lockkeeper_core::{cluster::Infrastructure, rollout::ClientAddress};
 use std::{collections::BTreeSet, fmt, time::Duration};
 
-/// How every session of ours calls itself; with the administrator's login it tells them from strangers'.
+/// The program name of all our sessions; with the administrator's login it tells them from unknown clients.
 pub const PROGRAM: &str = "lockkeeper";
 
 /// The kind of a session that is listed under the definer of the trigger or routine that it runs. While a migration is admitted it
@@ -19,10 +19,9 @@ pub const AS_DEFINER: &str = "trigger or routine";
 /// The kind of a session in which the server runs scheduled jobs, which the lockout stops.
 pub const SERVERS_JOB: &str = "job of the server";
 
-/// How many readings in a row must agree that nobody is there. A log-in that passed its check before the door was
-/// shut shows itself within milliseconds, since the check is the server's last step; a second of readings is ample.
+/// How many readings in a row must agree that nobody is there. A login that passed its check before the lockout shows
+/// up within milliseconds, since the check is the server's last step; a second of readings is ample.
 pub const SAMPLES: u32 = 5;
-/// Time between two readings.
 pub const SAMPLE_GAP: Duration = Duration::from_millis(200);
 /// How often sessions are ended and looked at again before the act gives up: a backend notices within one reading
 /// unless it is inside an uninterruptible call.
@@ -55,7 +54,6 @@ pub trait Sessions: Sync {
     }
 }
 
-/// One session in the database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseSession {
     /// The server process.
@@ -103,12 +101,11 @@ impl fmt::Display for DatabaseSession {
     }
 }
 
-/// What a session is to us.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionClass {
     /// Lockkeeper's own.
     Ours,
-    /// The holder of the open grant.
+    /// Of the open migration attempt.
     Migration,
     /// Declared, and either unable to write or declared with host and program; or the provider's.
     Infrastructure(&'static str),
@@ -118,14 +115,12 @@ pub enum SessionClass {
     UnknownClient,
 }
 
-/// What sessions are judged by.
 #[derive(Debug)]
 pub struct SessionClassifier<'a> {
-    /// The administrator's login.
     pub admin: &'a str,
     /// The login of the open grant.
     pub migration_login: Option<&'a str>,
-    /// A login that counts as the holder's, but only in this database.
+    /// A login that counts as the migration's, but only in this database.
     pub service: Option<&'a str>,
     /// What the cluster file declares.
     pub infrastructure: &'a [Infrastructure],
@@ -152,12 +147,12 @@ impl SessionClassifier<'_> {
             || (seen.program.is_empty() && (seen.login == self.admin || named()))
     }
 
-    /// Whether a session under another login is the holder's.
+    /// Whether a session under another login is the migration's.
     fn acts_for_migration(&self, seen: &DatabaseSession) -> bool {
         self.service == Some(&seen.login) || (self.migration_login.is_some() && seen.kind == AS_DEFINER)
     }
 
-    /// Judges one session.
+    /// Classifies one session.
     pub fn standing(&self, seen: &DatabaseSession) -> SessionClass {
         let is_beyond = self.confined_to.is_some_and(|prefix| !seen.login.starts_with(prefix));
         if is_beyond || (seen.login == self.admin && seen.program == PROGRAM) {
@@ -191,14 +186,12 @@ impl SessionClassifier<'_> {
     }
 }
 
-/// A reading of the sessions, sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClassifiedSessions {
     /// Who must not be there.
     pub unknown_clients: Vec<DatabaseSession>,
-    /// Undeclared, cannot write; ended when the door shuts.
+    /// Undeclared, cannot write; ended by the lockout.
     pub readers: Vec<DatabaseSession>,
-    /// Sessions of the holder.
     pub migration_sessions: Vec<DatabaseSession>,
     /// Tolerated, each with its reason.
     pub tolerated: Vec<String>,
@@ -245,14 +238,14 @@ pub async fn read(
     Ok(reading)
 }
 
-/// The refusal that names strangers.
+/// The refusal that names unknown clients.
 pub fn forgotten(database: &str, unknown_clients: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = unknown_clients.iter().map(ToString::to_string).collect();
     DatabaseCode::ForgottenNode
         .refuse(format!("{database} has an unknown client: {}; nothing was ended", named.join("; ")))
 }
 
-/// The same finding has another name once the door is shut: it should have been impossible.
+/// The same finding has another code during the lockout: it should have been impossible.
 pub fn after_lockout(refusal: Refusal) -> Refusal {
     if refusal.code == DatabaseCode::ForgottenNode {
         return DatabaseCode::ClientAfterLockout.refuse(refusal.text);
@@ -260,14 +253,13 @@ pub fn after_lockout(refusal: Refusal) -> Refusal {
     refusal
 }
 
-/// Who is to be ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whom<'a> {
-    /// Everybody but us, the tolerated and the holder.
+    /// Everybody but us, the tolerated and the migration.
     AllButMigration,
-    /// The holder alone, in every database of the server.
+    /// The migration alone, in every database of the server.
     Migration,
-    /// Strangers that come from these addresses.
+    /// Unknown clients from these addresses.
     From(&'a BTreeSet<ClientAddress>),
     /// The same, but only those that do nothing.
     IdleFrom(&'a BTreeSet<ClientAddress>),
@@ -332,7 +324,7 @@ pub async fn end(
     )))
 }
 
-/// Whoever appeared after the door was shut is ended, and refused by name: a person looks why.
+/// Ends sessions that appeared after the lockout, and refuses with their names: a person must find out why.
 pub async fn nobody_appeared(
     session: &impl Sessions,
     database: &str,
@@ -344,7 +336,7 @@ pub async fn nobody_appeared(
     Err(appeared(database, &end(session, database, classifier, Whom::AllButMigration, 1).await?))
 }
 
-/// Who is in the database although its door is shut.
+/// Who is connected despite the lockout.
 pub async fn visitors(
     session: &impl Sessions,
     database: &str,
@@ -354,8 +346,8 @@ pub async fn visitors(
     Ok([reading.unknown_clients, reading.readers].concat())
 }
 
-/// Ends who is there now, by one look, and refuses them by name. For a session that holds the ledger's lock, in which a
-/// second look may show the same; who stays is seen by the next watch.
+/// Ends the sessions found by one reading, and refuses with their names. For a session that holds the fencing table's
+/// lock, where a second reading may show the same; whoever stays is seen by the next watch.
 pub async fn turn_out(
     session: &impl Sessions,
     database: &str,
@@ -374,7 +366,7 @@ fn appeared(database: &str, ended: &[DatabaseSession]) -> Refusal {
         .refuse(format!("{database} had sessions despite the lockout; they were ended: {}", named.join("; ")))
 }
 
-/// Reads `samples` times; every reading must show neither strangers nor prepared transactions. Answers the last reading.
+/// Reads `samples` times; no reading may show unknown clients or prepared transactions. Returns the last reading.
 pub async fn prove_quiet(
     session: &impl Sessions,
     database: &str,

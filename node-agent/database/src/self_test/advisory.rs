@@ -32,9 +32,7 @@ pub(crate) trait Statements: Engine {
     const HOME: &'static str;
     /// Tries to take the self-tests' lock for the session; answers `1` if it got it.
     const TAKE_TURN: &'static str;
-    /// Lists all databases.
     const DATABASES: &'static str;
-    /// Lists all logins.
     const LOGINS: &'static str;
     /// Lists the tables in the fencing table's database that have the column `name`.
     const FENCING_TABLES: &'static str;
@@ -42,7 +40,6 @@ pub(crate) trait Statements: Engine {
     /// See [`Server::missing_privileges`].
     async fn missing_privileges(session: &AdvisorySession<Self>) -> Answer<Vec<String>>;
 
-    /// Creates a database.
     fn create_database(name: &str) -> Vec<String>;
 
     /// Drops a scratch database, whoever is in it.

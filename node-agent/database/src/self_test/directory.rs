@@ -48,7 +48,6 @@ impl Directory {
         Ok(ours)
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }

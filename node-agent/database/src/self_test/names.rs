@@ -23,7 +23,6 @@ pub struct ScratchNames {
 }
 
 impl ScratchNames {
-    /// For a new run.
     pub fn random() -> Self {
         let key = DatabaseName::new(format!("selftest{:08x}", rand::random::<u32>()));
         Self { key: key.expect("letters and digits are a name") }

@@ -34,13 +34,10 @@ pub trait Observer: Send + Sync {
     }
 }
 
-/// How a check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckOutcome {
-    /// It was done, and seen to work.
     Passed,
-    /// It was tried, and did not work.
     Failed,
     /// Nothing is known about it.
     NotTried,
@@ -48,18 +45,15 @@ pub enum CheckOutcome {
     NotApplicable,
 }
 
-/// One check.
 #[derive(Debug, Clone, Serialize)]
 pub struct Check {
     /// One of [`super::check`], or of the checks for Windows.
     pub name: &'static str,
-    /// How it ended.
     pub outcome: CheckOutcome,
     /// Of a failure; otherwise empty.
     pub code: String,
     /// What was seen, or why nothing was.
     pub text: String,
-    /// How long it took.
     pub took_ms: u64,
 }
 
@@ -93,7 +87,6 @@ pub struct Recorder<'o> {
 }
 
 impl<'o> Recorder<'o> {
-    /// Without any check yet.
     pub fn new(subject: &str, kind: &'static str, mask: Mask, observer: &'o dyn Observer) -> Self {
         let section = Section {
             subject: mask.apply(subject),
@@ -181,12 +174,10 @@ impl<'o> Recorder<'o> {
         Ok(true)
     }
 
-    /// Whether the check of this name has passed.
     pub fn has_passed(&self, name: &str) -> bool {
         self.section.outcome(name) == Some(CheckOutcome::Passed)
     }
 
-    /// What was recorded.
     pub fn finish(self) -> Section {
         self.section
     }

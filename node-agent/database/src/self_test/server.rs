@@ -52,7 +52,6 @@ pub(crate) trait Server: Send + Sync {
 /// A session of the application, of its neighbour or of a migration tool.
 #[async_trait]
 pub(crate) trait Client: Send + Sync {
-    /// Runs a statement.
     async fn execute(&self, sql: &str) -> Answer<()>;
 
     /// Fails if the session was ended.
@@ -99,7 +98,6 @@ impl<'n> Scratch<'n> {
     }
 }
 
-/// With a random password.
 pub(crate) fn new_login(name: String) -> Login {
     Login::new(name, random(24).into())
 }

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 pub struct Instance {
     /// Host name, address, or directory of the unix socket.
     pub host: String,
-    /// Port.
     pub port: u16,
     /// What its certificate is verified by. Without it, TLS is optional and unverified.
     pub tls: Option<DatabaseTls>,
@@ -42,12 +41,9 @@ impl std::fmt::Display for Instance {
     }
 }
 
-/// Who logs in.
 #[derive(Debug, Clone)]
 pub struct Login {
-    /// Name.
     pub user: String,
-    /// Password.
     pub password: SecretString,
     /// PostgreSQL: whether its sessions begin with event triggers switched off.
     pub without_event_triggers: bool,

@@ -30,7 +30,6 @@ pub struct ProgramRun {
     pub timeout: Duration,
 }
 
-/// How a program ended.
 #[derive(Debug, Clone)]
 pub struct ProgramEnd {
     /// Exit status; `None` when a signal or the time-out ended it.
@@ -58,9 +57,7 @@ pub trait Programs: Send + Sync {
 pub struct Means {
     /// The agent's data directory; grants' secrets are kept below `grants/`.
     pub data: PathBuf,
-    /// Finds secrets.
     pub secrets: Arc<dyn Secrets>,
-    /// Starts programs.
     pub programs: Arc<dyn Programs>,
     /// Directory of the engine's programs, empty to take those of the server's version, or else those of the search path.
     pub bin: PathBuf,

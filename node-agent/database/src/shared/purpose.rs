@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// Limit on connecting and logging in: a stopped server still accepts connections, so an answer must come.
 pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// Limit of a statement on catalog or ledger. They read a few hundred rows or change a few accounts; a longer one waits
-/// for a lock, and then another try is better.
+/// Limit of a statement on the catalog or the fencing table. These read a few hundred rows or change a few accounts; a
+/// longer one waits for a lock, and then another try is better.
 pub const STATEMENT_LIMIT: Duration = Duration::from_secs(20);
 /// Limit of an operator's query, such as the schema's version: one value, possibly from a cold cache.
 pub const VALUE_LIMIT: Duration = Duration::from_secs(30);
@@ -18,7 +18,7 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(60);
 /// What a session is for; it may do no more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Accounts and ledger are changed.
+    /// Accounts and the fencing table are changed.
     FencingTable,
     /// The catalog is read.
     Inspect,

@@ -14,27 +14,27 @@ pub enum DatabaseCode {
     ForgottenNode,
     /// A prepared transaction waits in the database.
     PreparedTransaction,
-    /// The ledger knows this database at another place.
+    /// The fencing table knows this database at another location.
     TwinDatabase,
-    /// Another group holds the grant or the door.
+    /// Another group has a migration attempt or a lockout.
     ForeignGroup,
     /// An earlier grant of this group is not closed.
     GrantStillOpen,
     /// This grant was closed; a closed grant never opens again.
     GrantClosed,
-    /// The door is not shut by this group.
+    /// This group has no lockout on the database.
     NotLockedOut,
     /// A superuser who is not ours could enter.
     Superuser,
     /// The captured value is larger than the log may hold.
     CapturedTooLarge,
-    /// A session appeared after the door was shut.
+    /// A session appeared after the lockout.
     ClientAfterLockout,
     /// The verifier is missing or not a SCRAM-SHA-256 verifier.
     Verifier,
-    /// The minted login's name is taken or too long.
+    /// The temporary login's name is taken or too long.
     LoginName,
-    /// The owner role could open the door itself.
+    /// The owner role could lift the lockout.
     MightyOwner,
     /// An instance does not answer.
     Unreachable,
@@ -42,7 +42,6 @@ pub enum DatabaseCode {
     Primary,
     /// The administrator's login is missing or may not do what is needed.
     Admin,
-    /// A statement failed.
     Statement,
     /// A query did not answer exactly one value.
     QueryShape,
@@ -62,19 +61,19 @@ pub enum DatabaseCode {
     SessionsRemain,
     /// What was given back does not equal what was captured.
     NotReturned,
-    /// The engine has no such door or action.
+    /// The engine has no such lockout method or action.
     Unsupported,
     /// Another primary, or another timeline, since the grant was opened.
     PrimaryChanged,
-    /// The link or the files of a `path-per-epoch` door are not as the ledger says.
+    /// The link or the files of a `path-per-epoch` database do not match the fencing table.
     LockoutFiles,
-    /// The ledger cannot be read or written.
+    /// The fencing table cannot be read or written.
     FencingTable,
     /// The grant's secret is not on this host.
     NoCredential,
-    /// The executor is the holder.
+    /// The executor is the migrating node.
     ExecutorIsMigrating,
-    /// A login can enter although the door is shut.
+    /// A login can connect despite the lockout.
     LockoutLeaks,
     /// A file of a backup set is shorter than it was.
     BackupTruncated,
@@ -84,7 +83,7 @@ pub enum DatabaseCode {
     BackupMixed,
     /// A backup set was not proven in this rollout.
     BackupUnproven,
-    /// The last effect in the ledger is of another group under the same name.
+    /// The last effect in the fencing table is of another group with the same name.
     TwinGroup,
     /// The server that shall hold the copy of a trial cannot.
     TrialServer,
@@ -325,8 +324,8 @@ impl DatabaseCode {
         }
     }
 
-    /// Whether it says that the door did not hold while a grant was open: then the upgrade had company, and a person must
-    /// look. Everything else only says that nobody could look.
+    /// Whether it says that the lockout failed during a migration attempt: then the migration was not alone, and a person
+    /// must investigate. Every other code only says that the check could not be made.
     pub const fn is_breach(self) -> bool {
         matches!(
             self,
@@ -353,7 +352,6 @@ impl std::fmt::Display for DatabaseCode {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{} ({}): {text}", code.as_str(), code.word())]
 pub struct Refusal {
-    /// Which one.
     pub code: DatabaseCode,
     /// A sentence for the operator.
     pub text: String,

@@ -17,8 +17,8 @@ pub use tokio::net::UnixListener as Arrivals;
 /// An engine on which an upgrade can be tried while users work.
 #[async_trait]
 pub trait Copier: Send + Sync {
-    /// Copies the live database as a night would: backed up, restored beside, compared. `begins` is told each part.
-    /// `rate`: at so many megabytes a second.
+    /// Copies the live database as an upgrade would: backed up, restored beside, compared. `begins` is told each part.
+    /// `rate` is in megabytes a second.
     async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied>;
 
     /// Where a copy would take room. Whoever makes one watches these meanwhile.
@@ -31,7 +31,6 @@ pub trait Copier: Send + Sync {
     async fn clean(&self) -> Answer<()>;
 }
 
-/// What came of [`Copier::copy`], where nothing failed.
 pub enum Copied {
     /// The tool can begin.
     Ready(Box<dyn TrialCopy>),

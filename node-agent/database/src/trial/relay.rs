@@ -30,7 +30,6 @@ pub const DISK_FULL: &str = "53100";
 /// From where to where.
 #[derive(Debug, Clone)]
 pub struct Route {
-    /// The server.
     pub instance: Instance,
     /// The database that the tool names.
     pub live: String,
@@ -145,6 +144,5 @@ where
     }
 }
 
-/// A connection, encrypted or not.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}

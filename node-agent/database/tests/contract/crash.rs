@@ -15,7 +15,8 @@ async fn an_act_that_was_cut_anywhere_is_finished_by_its_repetition() {
         let grant = token(at + 5);
         let mut rollout = Rollout::new("c-1").granted("n2", grant);
         rollout.step(&migrator, "n2", Do::CreateLogin, grant).await;
-        for (what, index) in [(Do::LockOut, at), (Do::Admit, at + 5), (Do::Close, at + 5), (Do::Open, at + 9)] {
+        for (what, index) in [(Do::LockOut, at), (Do::Admit, at + 5), (Do::Close, at + 5), (Do::Open, at + 9)]
+        {
             let work = rollout.work("n1", what, token(index));
             if what == Do::LockOut {
                 let Precheck::Ready { captured } = executor.precheck(&work).await else {
@@ -26,7 +27,7 @@ async fn an_act_that_was_cut_anywhere_is_finished_by_its_repetition() {
             cut += u32::from(!dies_after(&executor, &work, polls).await);
             let kept = rollout.captured.clone();
             let done = rollout.step(&executor, "n1", what, token(index)).await;
-            // What was journalled before the cut is what is owed.
+            // What was journalled before the cut is what must be restored.
             rollout.captured = kept;
             if what == Do::Open {
                 assert_eq!(done.read_back, rollout.captured, "after {polls} polls");
@@ -54,7 +55,7 @@ async fn a_lockout_that_arrives_after_an_unlock_that_had_nothing_to_do_is_refuse
     let late = rollout.work("n1", Do::LockOut, token(14));
     let Precheck::Ready { captured } = executor.precheck(&late).await else { panic!("not ready") };
     rollout.captured = Some(captured);
-    // Meanwhile the rollout is aborted; the door is found open.
+    // Meanwhile the rollout is aborted; the database is found unlocked.
     let opened = rollout.step(&other, "n2", Do::Open, token(30)).await;
     assert_eq!(opened.read_back, rollout.captured);
     assert_eq!(act_refused(&executor, &late).await.code, "LK5201");

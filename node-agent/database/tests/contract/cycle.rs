@@ -4,9 +4,10 @@ use crate::engine::*;
 use lockkeeper_agent::host::{Postcheck, Precheck, Work};
 use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::{schema_state::{SchemaState}}};
 
-/// The upgrade the vendor's tool would do, with nothing but the values the holder is given.
+/// The upgrade that the vendor's tool would do, with only the values that the migrating node is given.
 pub async fn upgrade(migrator: &dyn DatabaseAdapter, work: &Work) {
-    let migration = "create table added (id int); update metadata set value = '26' where name = 'schema_version'";
+    let migration =
+        "create table added (id int); update metadata set value = '26' where name = 'schema_version'";
     let output = client(&credential(migrator, work).await, migration).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
@@ -20,7 +21,7 @@ async fn a_whole_rollout_lets_one_migrating_node_in_and_gives_everything_back() 
     let facts = executor.facts(SCHEMA).await.unwrap();
     assert_eq!(facts.schema, "23");
     assert!(facts.identity.contains(&bed.identity_part()), "{facts:?}");
-    // Without a ledger the boot guard finds nobody, and makes none.
+    // Without a fencing table the boot guard finds nobody, and creates none.
     let calm = BeforeStart { busy: Vec::new(), schema: Some("23".into()) };
     assert_eq!(executor.before_start(SCHEMA).await.unwrap(), calm);
     assert_eq!(bed.databases("lockkeeper"), "");

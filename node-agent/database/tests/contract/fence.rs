@@ -34,7 +34,7 @@ async fn stale_tokens_are_refused_at_every_act() {
         assert_eq!(act_refused(&executor, &work).await.code, code, "{what:?}");
         assert!(!matches!(executor.postcheck(&work).await, Postcheck::Proven(_)), "{what:?}");
     }
-    // Nor may the door open while the grant is open, whatever the token.
+    // Nor may the database be unlocked while the attempt is open, whatever the token.
     let work = next.work("n1", Do::Open, token(90));
     assert_eq!(refused(&executor, &work).await, "LK5206");
     assert_eq!(act_refused(&executor, &work).await.code, "LK5206");
@@ -82,7 +82,7 @@ async fn what_cannot_be_a_grant_is_refused() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    // Without a verifier, with a plain password in its place, without a shut door, by the holder itself.
+    // Without a verifier, with a plain password in its place, without a lockout, by the migrating node itself.
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
     rollout.inputs.insert("grant.main.verifier".into(), "hunter2".into());
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
@@ -94,13 +94,16 @@ async fn what_cannot_be_a_grant_is_refused() {
     bed.create_login("lk_main_1_20");
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5213");
     bed.drop_login("lk_main_1_20");
-    // Somebody lets a login in after the door was shut.
+    // Somebody admits a login after the lockout.
     bed.create_login("friend");
     bed.let_in("friend");
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5234");
     // On a host without the secret there are no values for the tool.
-    let failure =
-        bed.adapter("n4").migration_values(&rollout.work("n4", Do::CreateLogin, token(20))).await.unwrap_err();
+    let failure = bed
+        .adapter("n4")
+        .migration_values(&rollout.work("n4", Do::CreateLogin, token(20)))
+        .await
+        .unwrap_err();
     assert_eq!(failure.code, "LK5232");
     // The log's grant has another token than the step.
     let other = rollout.clone().granted("n2", token(21));

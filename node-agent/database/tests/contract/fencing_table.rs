@@ -114,7 +114,7 @@ async fn of_two_groups_with_one_name_only_the_first_to_act_goes_on() {
     for answer in [adapter.look_group(loser).await, adapter.mark_group(loser).await] {
         assert_eq!(answer.unwrap_err().code.as_str(), "LK5239");
     }
-    // Acts of the ledger go on beside it.
+    // Operations on the fencing table go on beside it.
     rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
     adapter.mark_group(winner).await.unwrap();
     // The way out that `explain twin-group` shows.

@@ -7,7 +7,7 @@ use lockkeeper_database::DatabaseAdapter;
 use serde_json::json;
 use std::path::PathBuf;
 
-/// A rollout whose migration broke half-way: grant open, door shut, schema touched.
+/// A rollout whose migration broke half-way: attempt open, database locked, schema modified.
 pub async fn half_way() -> (Bed, Rollout, PathBuf, String) {
     let bed = Bed::new();
     bed.describe_database();
@@ -49,7 +49,7 @@ pub fn plan(database: &DatabaseSpec) -> Plan {
     serde_json::from_value(plan).unwrap()
 }
 
-/// Whatever is wrong with the set, or the door, the failed database keeps its name and nothing is left beside it.
+/// Whatever is wrong with the backup or the lockout, the failed database keeps its name and nothing is left beside it.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
     let (bed, rollout, set, before) = touched().await;
@@ -66,7 +66,9 @@ async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
     std::fs::write(&dump, &bytes).unwrap();
     let mut value: serde_json::Value = serde_json::from_str(&text).unwrap();
     let content = value["content"].as_str().unwrap().to_owned();
-    for (found, code) in [("", "LK5238"), ("0123", "LK5222")].into_iter().take(if bed.restores_in_place() { 1 } else { 2 }) {
+    for (found, code) in
+        [("", "LK5238"), ("0123", "LK5222")].into_iter().take(if bed.restores_in_place() { 1 } else { 2 })
+    {
         value["content"] = found.into();
         std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
         assert_eq!(act_refused(&executor, &restore).await.code, code, "content {found:?}");

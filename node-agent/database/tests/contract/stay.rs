@@ -82,7 +82,7 @@ async fn the_login_is_kept_until_the_second_closing() {
     }
 }
 
-/// The rollout halted before the door was reopened.
+/// The rollout halted before the unlock.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_locks_it_out_during_the_lockout() {
     let mut scenario = Upgraded::start().await;
@@ -95,7 +95,7 @@ async fn a_restore_locks_it_out_during_the_lockout() {
     assert_eq!(scenario.bed.accounts(), scenario.logins_before);
 }
 
-/// The holder was taken for lost, and its outcome arrived when the executor had locked it out already.
+/// The migrating node was taken for lost, and its outcome arrived after the executor had locked it out.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_migrating_node_that_is_half_out_is_not_kept() {
     let mut scenario = Upgraded::start().await;

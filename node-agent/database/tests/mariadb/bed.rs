@@ -96,7 +96,6 @@ impl Bed {
         self
     }
 
-    /// The adapter of one member's agent.
     pub fn adapter(&self, member: &str) -> MariaDb {
         self.adapter_for(member, self.spec.clone())
     }

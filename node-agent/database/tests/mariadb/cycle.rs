@@ -19,7 +19,7 @@ async fn undo_before_the_lockout_finds_nothing_to_give_back() {
     assert_eq!(act_refused(&executor, &work).await.code, "LK5208");
 }
 
-/// Two databases of one server are shut at the same time, and the same accounts enter both.
+/// Two databases of one server are locked at the same time, and the same accounts use both.
 #[tokio::test(flavor = "multi_thread")]
 async fn accounts_that_two_databases_share_are_given_back() {
     let bed = Bed::new();

@@ -1,4 +1,4 @@
-//! A night's restore ends before the server's disk is full.
+//! A rollout's restore ends before the server's disk is full.
 
 use super::bed::*;
 use std::{path::Path, process::Command};

@@ -1,4 +1,4 @@
-//! The holder: what it can do, what is left of it afterwards, and which acts are refused.
+//! The migration's login: what it can do, what is left of it afterwards, and which operations are refused.
 
 use super::bed::*;
 use crate::contract::{cycle::upgrade, fence::open_grant};
@@ -6,7 +6,7 @@ use lockkeeper_agent::host::Postcheck;
 use lockkeeper_database::DatabaseAdapter;
 use secrecy::ExposeSecret;
 
-/// The password of the grant, as only the holder's host has it.
+/// The attempt's password, which only the migrating node has.
 async fn password(bed: &Bed, rollout: &Rollout) -> String {
     let values =
         bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
@@ -40,7 +40,7 @@ async fn the_migration_has_its_database_and_cannot_unlock() {
     ] {
         assert!(!tries(forbidden), "{forbidden}");
     }
-    // The secret is nowhere but on the holder's host: the ledger and the server's log have the verifier at most.
+    // Only the migrating node has the password: the fencing table and the server's log have the verifier at most.
     assert!(!bed.server.log().contains(&password));
 }
 
@@ -86,7 +86,7 @@ async fn an_event_that_the_migration_leaves_keeps_the_grant_from_being_proven_cl
     assert!(matches!(executor.postcheck(&work).await, Postcheck::Proven(_)));
 }
 
-/// What the upgrade needs beside its database is given by a role, which must not open the door.
+/// What the upgrade needs outside its database comes from a role, which must not be able to lift the lockout.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_owners_role_is_the_migrations_too() {
     let bed = Bed::new();

@@ -1,5 +1,5 @@
-//! The way back after the point of no return: the proven set is there again, the failed tables are kept, the ledger goes on,
-//! and nothing but the set of this rollout is ever restored. And the same way by hand.
+//! Rollback after the point of no return: the verified backup is restored, the failed tables are kept, the fencing table
+//! continues, and only this rollout's backup is ever restored. Also the same procedure by hand.
 
 use crate::contract::{
     cycle::upgrade,
@@ -46,7 +46,7 @@ async fn a_touched_database_is_what_it_was_and_the_failed_tables_are_kept() {
         assert!(left.contains(kept), "{kept}: {left}");
     }
     assert!(!bed.can_enter("app"), "the door is still shut");
-    // The ledger was raised: an executor that slept through it can neither open nor restore.
+    // The stored token was raised: an executor that slept through it can neither unlock nor restore.
     for what in [Do::Open, Do::Restore] {
         let stale = act_refused(&executor, &rollout.work("n1", what, token(32))).await;
         assert_eq!(stale.code, "LK5201", "{what:?}");
@@ -83,7 +83,7 @@ async fn foreign_keys_of_other_databases_refer_to_what_was_restored() {
     bed.server.sql("", "drop database appdb__failed_1_33");
 }
 
-/// Between two grants: the set is back, and another holder upgrades it; the door is never open meanwhile.
+/// Between two attempts: the backup is restored, and another node migrates it, with no unlock in between.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_database_is_upgraded_by_another_migrating_node() {
     let (bed, mut rollout, _set, _before) = touched().await;
@@ -120,7 +120,7 @@ async fn a_restore_that_was_cut_anywhere_is_finished_by_its_repetition() {
     assert!(cut > 8, "only {cut} restores were cut, so the test says little");
 }
 
-/// Whether the application wrote after the door was reopened is told when everybody is out again.
+/// The next lockout reports whether the application wrote after the unlock.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_since_the_unlock_are_noticed() {
     let (bed, mut rollout, _set, _before) = touched().await;

@@ -53,7 +53,7 @@ pub fn fill(bed: &Bed, file: &Path) {
     }
 }
 
-/// Drops and changes whatever can be, as the holder of a grant.
+/// Drops and changes whatever it can, with the migration's login.
 async fn vandalise(bed: &Bed, rollout: &Rollout) {
     let values =
         bed.adapter("n2").migration_values(&rollout.work("n2", Do::CreateLogin, token(20))).await.unwrap();
@@ -77,7 +77,7 @@ async fn vandalise(bed: &Bed, rollout: &Rollout) {
     assert!(bed.server.sql("appdb", "show tables").contains("half_done"), "the upgrade did nothing");
 }
 
-/// Whether a schema comes back: the judge's word, or what was refused.
+/// Whether a schema comes back: the oracle's verdict, or what was refused.
 async fn comes_back(file: PathBuf) -> Result<String, String> {
     let bed = Bed::new();
     fill(&bed, &file);

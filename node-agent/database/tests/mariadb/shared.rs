@@ -57,7 +57,7 @@ async fn an_account_goes_on_in_other_databases_during_the_lockout() {
     wait_for("it works there", || bed.server.sql("", there) == "1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     rollout.step(&executor, "n1", Do::Quiet, token(11)).await;
-    // Its transaction might hold a write in this database, so the door waits for its end.
+    // Its transaction might hold a write in this database, so the lockout waits for its end.
     for attempt in [12, 13] {
         let refused = act_refused(&executor, &rollout.work("n1", Do::LockOut, token(attempt))).await;
         assert!(refused.code == "LK5226" && refused.text.contains("of web in elsewhere"), "{refused}");
@@ -176,7 +176,7 @@ async fn the_repairs_of_doctor_end_an_attempt_and_a_lockout() {
     assert_eq!(bed.logins(), logins);
 }
 
-/// Up to now accounts were locked, whatever else they used: such a door opens.
+/// Earlier builds locked accounts, whatever else they used: such a lockout can be lifted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lockout_by_an_earlier_build_is_lifted() {
     let bed = Bed::new();

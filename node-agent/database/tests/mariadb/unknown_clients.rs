@@ -1,4 +1,4 @@
-//! Sessions nobody expected, declared infrastructure, administrators, events, and what the door takes.
+//! Sessions nobody expected, declared infrastructure, administrators, events, and what the lockout revokes.
 
 use super::bed::*;
 use crate::contract::unknown_clients::blocked;
@@ -27,7 +27,7 @@ async fn a_forgotten_node_is_named_and_left_alone_until_its_address_is_given_up(
     rollout.permitted.insert("127.0.0.1".parse().unwrap());
     rollout.step(&executor, "n1", Do::Quiet, token(8)).await;
     wait_for("it is ended", || forgotten.was_ended());
-    // One that comes back in between is ended with the door.
+    // One that comes back in between is ended by the lockout.
     let mut again = Session::open(&bed, "app");
     rollout.step(&executor, "n1", Do::LockOut, token(9)).await;
     wait_for("it is ended again", || again.was_ended());
@@ -165,7 +165,7 @@ async fn a_session_that_appears_after_the_lockout_is_ended_and_halts() {
     wait_for("the intruder is ended", || intruder.was_ended());
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
 
-    // And while the holder works.
+    // And during the migration.
     let work = rollout.work("n2", Do::CreateLogin, token(20));
     executor.watch(&work).await.unwrap();
     let mut again = Session::open(&bed, "reporting");

@@ -104,7 +104,7 @@ async fn each_thing_that_an_administrator_cannot_do_is_named() {
     assert_eq!(bed.everything(), before);
 }
 
-/// Every server has one, and no door keeps it out: its owner has to know before anybody is put out.
+/// Every server has one, and no lockout keeps it out: its owner has to know before the outage begins.
 #[tokio::test]
 async fn a_superuser_that_nobody_declared_is_told_by_day() {
     let bed = Bed::new();

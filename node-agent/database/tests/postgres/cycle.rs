@@ -52,7 +52,7 @@ async fn what_an_operator_disabled_stays_disabled() {
     assert_eq!(bed.logins(), "app,lockkeeper,postgres");
 }
 
-/// Two databases of one server are shut at the same time, and the same logins enter both. Each door opens for itself.
+/// Two databases of one server are locked at the same time, and the same logins use both. Each is unlocked separately.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_databases_that_share_logins_have_two_lockouts() {
     let bed = Bed::new();

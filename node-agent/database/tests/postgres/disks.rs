@@ -1,4 +1,4 @@
-//! A trial and a night's restore end before the server's disk is full. A trial knows which disks it cannot see.
+//! A trial and a rollout's restore end before the server's disk is full. A trial knows which disks it cannot see.
 
 use super::bed::*;
 use lockkeeper_core::cluster::BackupMethod;
@@ -179,7 +179,7 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     let named = format!("on 127.0.0.1:{} and the server's archive", bed.server.port);
     assert!(too_small(200_000_000).await.unwrap().ends_with(&named), "it needs room for the log as well");
     assert_eq!(too_small(300_000_000).await, None);
-    // The night never asks who keeps the log, so a site that hides it is still tried.
+    // The upgrade never asks who keeps the WAL, so a site that hides it still gets a trial.
     let in_each = |sql| ["postgres", "appdb"].map(|database| bed.server.sql(database, sql));
     in_each("revoke select on pg_stat_replication from public");
     assert!(too_small(200_000_000).await.unwrap().ends_with("and the storage of the server's WAL"));

@@ -1,4 +1,4 @@
-//! A primary with a standby: the door is read back on both, and a fail-over in the middle of a grant is a finding.
+//! A primary with a standby: the lockout is read back on both, and a failover during a migration attempt is reported.
 
 use super::bed::*;
 use lockkeeper_agent::host::{Postcheck, Precheck};
@@ -69,7 +69,7 @@ async fn a_fail_over_in_the_middle_of_a_grant_locks_the_migration_out_and_halts(
     pair.bed.server.stop();
     pair.standby.promote();
     let dead = format!("127.0.0.1:{}", pair.bed.server.port);
-    // What opens or proves waits for the dead instance; what shuts does not.
+    // Unlocking and verifying wait for the dead instance; locking out does not.
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Open, token(30))).await, "LK5215");
     rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
     let mut close = rollout.work("n1", Do::Close, token(20));
@@ -103,12 +103,12 @@ async fn a_fail_over_in_the_middle_of_a_grant_locks_the_migration_out_and_halts(
     };
     assert_eq!(failure.code, "LK5229");
     rollout.step(&alone, "n1", Do::Open, token(30)).await;
-    // The old primary comes back as it was: it does not know of the later timeline, and is a twin by its own ledger
-    // only as far as it can tell; together both are two primaries.
+    // The old primary comes back as it was: it does not know of the later timeline, and its own fencing table alone
+    // cannot tell it more; together they are two primaries.
     assert_eq!(pair.standby.sql("postgres", CAN_CONNECT), "t");
 }
 
-/// A standby that cannot be seen may have become a primary for others: the holder is out here, and nothing more is claimed.
+/// An unreachable standby may have become a primary for others: the migration is locked out here, and no more is claimed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_standby_does_not_keep_the_migrating_node_in_and_is_waited_for() {
     let pair = Pair::new();

@@ -1,4 +1,4 @@
-//! The holder: what it can do, what is left of it afterwards, and that a frozen one writes nothing.
+//! The migration's login: what it can do, what is left of it afterwards, and that a frozen migration writes nothing.
 
 use super::bed::*;
 use crate::contract::fence::open_grant;
@@ -10,7 +10,7 @@ use std::{
     process::{Child, Stdio},
 };
 
-/// A psql of the holder that is told statements one by one.
+/// A psql with the migration's login that is sent statements one by one.
 struct Tool {
     child: Child,
 }
@@ -72,7 +72,7 @@ async fn a_frozen_migrating_node_thawed_after_the_close_writes_nothing() {
         "update metadata set value = '99' where name = 'schema_version'; commit; create table late (n int);",
     );
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    // Another holder works before the first one wakes up.
+    // Another node migrates before the first one wakes up.
     let mut next = Rollout::new("c-1").granted("n3", token(40));
     next.step(&bed.adapter("n3"), "n3", Do::CreateLogin, token(40)).await;
     next.step(&executor, "n1", Do::Admit, token(40)).await;
@@ -136,7 +136,7 @@ async fn the_migration_acts_as_the_owner_and_cannot_unlock() {
         .output()
         .unwrap();
     assert!(!fencing_table.status.success(), "the holder may not enter the ledger");
-    // The secret is nowhere but on the holder's host: the ledger and the server's log have the verifier at most.
+    // Only the migrating node has the password: the fencing table and the server's log have the verifier at most.
     let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
     assert!(!log.contains(&password));
 }

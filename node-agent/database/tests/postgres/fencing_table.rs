@@ -25,7 +25,8 @@ async fn a_physical_copy_of_the_server_is_a_twin() {
     assert_eq!(act_refused(&twin, &work).await.code, "LK5204");
 }
 
-/// Two executors shut the door at once, on a server that has no ledger yet: one order or the other, never both halves.
+/// Two executors lock the database at once, on a server without a fencing table: one follows the other, and
+/// they never interleave.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_executors_at_once_leave_one_lockout() {
     let bed = Bed::new();
@@ -46,7 +47,7 @@ async fn two_executors_at_once_leave_one_lockout() {
     );
 }
 
-/// Somebody who keeps the ledger's lock is waited for, not for ever.
+/// The wait for the fencing table's lock has a limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_that_is_never_let_go_has_a_code() {
     let bed = Bed::new();

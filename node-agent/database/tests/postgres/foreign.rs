@@ -215,7 +215,7 @@ async fn advisory_locks_say_who_holds_them_and_who_waits() {
         (Tool::Advisory, Life::Alive, "advisory lock (-1, 2)", false),
     ];
     assert_eq!(told, wanted);
-    // Who could be a stranger is told with it; who only reads is not.
+    // Possible unknown clients are reported with it; logins that only read are not.
     let logins: Vec<_> = seen.writers.iter().map(|w| (w.login.as_str(), w.program.as_str())).collect();
     assert_eq!(logins, [("app", "migrator")]);
     waiter.kill().unwrap();

@@ -104,7 +104,7 @@ async fn a_first_step_that_was_committed_is_seen_and_the_set_brings_the_old_rows
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_that_no_row_counter_shows_are_seen() {
     let (bed, mut rollout) = granted().await;
-    // Each is undone by hand, so that the next one is judged by itself.
+    // Each is undone by hand, so that the next one is checked by itself.
     let changes = [
         (
             "truncate record",

@@ -1,9 +1,9 @@
-//! What a restore would give up: never less than was written since the door was reopened.
+//! What a restore would lose: never less than was written since the unlock.
 
 use super::bed::*;
 use std::process::{Command, Stdio};
 
-/// Shuts the door and opens it, which notes where the counters stand.
+/// Locks the database and unlocks it, which records the write counters.
 async fn reopened(bed: &Bed, rollout: &mut Rollout, index: u64) {
     let executor = bed.adapter("n1");
     rollout.step(&executor, "n1", Do::LockOut, token(index)).await;

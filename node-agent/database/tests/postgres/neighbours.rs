@@ -1,4 +1,4 @@
-//! Other databases on the same server, and their users: the door of one database is none of their business.
+//! Other databases on the same server, and their users: the lockout of one database does not affect them.
 
 use crate::engine::*;
 use std::{

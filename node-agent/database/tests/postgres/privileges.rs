@@ -1,4 +1,4 @@
-//! Who may connect to the database comes back as it was, whatever that was, and whoever shut the door.
+//! Who may connect to the database is restored as it was, whatever that was, and whoever locked it.
 
 use super::bed::*;
 use crate::contract::cycle::upgrade;
@@ -52,7 +52,7 @@ async fn privileges_of_every_kind_come_back() {
     }
 }
 
-/// A privilege for each of a thousand logins is more than the log takes; the ledger keeps it.
+/// A privilege for each of a thousand logins is more than the log takes; the fencing table keeps it.
 #[tokio::test(flavor = "multi_thread")]
 async fn however_many_may_connect_the_log_gets_a_short_text() {
     let bed = Bed::new();
@@ -70,7 +70,7 @@ async fn however_many_may_connect_the_log_gets_a_short_text() {
     assert!(rollout.captured.as_ref().unwrap().len() < 100, "{:?}", rollout.captured);
     let may = "select count(*) from pg_roles where rolcanlogin and not rolsuper and has_database_privilege(oid, 'appdb', 'connect')";
     assert_eq!(bed.server.sql("postgres", may), "0");
-    // The same rollout shuts again, and an undo that comes late finds what an earlier one gave back.
+    // The same rollout locks again, and a late undo finds what an earlier one restored.
     let captured = rollout.captured.clone();
     rollout.step(&executor, "n1", Do::LockOut, token(15)).await;
     assert_eq!(rollout.captured, captured);
@@ -81,7 +81,7 @@ async fn however_many_may_connect_the_log_gets_a_short_text() {
     }
 }
 
-/// A door as a build before this one shut it: logins are off, and the ledger and the log say so.
+/// A lockout as an earlier build made it: logins are disabled, and the fencing table and the log say so.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lockout_by_an_older_build_is_lifted() {
     let bed = Bed::new();
@@ -106,7 +106,7 @@ async fn a_lockout_by_an_older_build_is_lifted() {
     assert_eq!(opened.read_back.as_deref(), Some(captured));
     assert_eq!((bed.logins(), bed.privileges()), before);
     assert!(bed.can_enter("app") && bed.can_enter("reporting"));
-    // This build shuts it once more, as before a restore; the log keeps what was captured first.
+    // This build locks it once more, as before a restore; the log keeps what was captured first.
     lockout(34);
     let work = rollout.work("n1", Do::LockOut, token(35));
     assert!(matches!(executor.precheck(&work).await, Precheck::Ready { .. }));

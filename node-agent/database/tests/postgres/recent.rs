@@ -20,7 +20,7 @@ fn keeping(bed: &Bed, member: &str, fresh: Duration) -> Postgres {
     Postgres::new(main_database(), bed.spec.clone(), means)
 }
 
-/// Such an agent that has shut the door: there is a ledger.
+/// Such an agent after a lockout, so the fencing table exists.
 async fn with_lockout(bed: &Bed, fresh: Duration) -> (Postgres, Rollout) {
     let executor = keeping(bed, "n1", fresh);
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
@@ -114,7 +114,7 @@ async fn an_act_that_was_refused_holds_no_lock() {
     let bed = Bed::new();
     let (executor, mut rollout) = with_lockout(&bed, LONG).await;
     let kept = bed.server.sql("postgres", KEPT);
-    // An old token is refused under the ledger's lock.
+    // An old token is refused under the fencing table's lock.
     act_refused(&executor, &rollout.work("n1", Do::Open, token(3))).await;
     // The server would end it too, after some seconds, and say so.
     wait_for("its session is gone", || bed.server.sql("postgres", KEPT) != kept);
@@ -140,7 +140,7 @@ async fn a_look_that_was_given_up_while_it_waits_is_not_in_the_way_of_the_next()
         look = executor.precheck(&work) => panic!("it has not waited: {look:?}"),
         () = waiting => {}
     }
-    // This look does not read the ledger, so only the statement of the last one could hold it up.
+    // This query does not read the fencing table, so only the previous one's statement could hold it up.
     assert_eq!(executor.query_value(SCHEMA).await.unwrap(), "23");
     assert_eq!(bed.server.sql("postgres", &waits), kept);
     bed.server.sql("lockkeeper", "rollback prepared 'in the way'");

@@ -1,5 +1,5 @@
-//! The way back after the point of no return: the proven set takes the name, the failed database is kept and closed,
-//! the ledger goes on, and nothing but the set of this rollout is ever restored. And the same way by hand.
+//! Rollback after the point of no return: the verified backup takes the name, the failed database is kept and closed,
+//! the fencing table continues, and only this rollout's backup is ever restored. Also the same procedure by hand.
 
 use crate::contract::{
     cycle::upgrade,
@@ -43,7 +43,7 @@ async fn a_touched_database_is_what_it_was_and_the_failed_one_is_kept() {
     executor.perform(&work).await.unwrap();
     assert!(matches!(executor.precheck(&work).await, Precheck::AlreadyDone(_)));
     assert_eq!(databases(&bed), "appdb,appdb_failed_set-7");
-    // The ledger was raised: an executor that slept through it can neither open nor restore.
+    // The stored token was raised: an executor that slept through it can neither unlock nor restore.
     for what in [Do::Open, Do::Restore] {
         assert_eq!(
             act_refused(&executor, &rollout.work("n1", what, token(32))).await.code,
@@ -95,7 +95,7 @@ async fn a_monitor_that_comes_back_is_not_in_the_way_of_the_names() {
     });
 }
 
-/// Between two grants: the set is back, reads as before, and another holder upgrades it; the door is never open meanwhile.
+/// Between two attempts: the backup is restored, reads as before, and another node migrates it, with no unlock in between.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_the_set_is_back_another_grant_upgrades_it() {
     let (bed, mut rollout, _set, _before) = touched().await;
@@ -111,7 +111,7 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     let mut rollout = rollout.granted("n3", token(40));
     let migrator = bed.adapter("n3");
     rollout.step(&migrator, "n3", Do::CreateLogin, token(40)).await;
-    // The restore raised the ledger, so the lost holder stays out, whatever wakes up.
+    // The restore raised the stored token, so the lost migrating node stays out, whatever wakes up.
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5201");
     rollout.step(&executor, "n1", Do::Admit, token(40)).await;
     upgrade(&migrator, &rollout.work("n3", Do::CreateLogin, token(40))).await;
@@ -125,7 +125,7 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     assert_eq!(databases(&bed), "appdb,appdb_failed_set-7");
 }
 
-/// What the application writes after the door was reopened is counted when everybody is out again.
+/// The next lockout counts what the application wrote after the unlock.
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_written_since_the_unlock_are_counted() {
     let (bed, mut rollout, _set, _before) = touched().await;

@@ -104,7 +104,7 @@ impl Site {
     }
 }
 
-/// A night up to a migration that broke; answers where its set is.
+/// A rollout up to a migration that broke; returns where its backup is.
 async fn broken(site: &Site, rollout: &mut Rollout) -> PathBuf {
     let (bed, executor) = (&site.bed, site.bed.adapter("n1"));
     rollout.step(&executor, "n1", Do::LockOut, token(11)).await;
@@ -194,7 +194,7 @@ async fn a_point_that_would_not_come_back_is_refused_before_the_upgrade() {
     assert!(site.checked().await.is_err_and(|why| why.contains("tablespace later is newer than backup")));
 }
 
-/// By day the whole way back is tried. A program is not believed that it opened what it was asked for.
+/// The trial runs the whole restore. A program is not trusted to have opened what it was asked for.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_moment() {
     let mut site = Site::new();

@@ -34,7 +34,7 @@ impl Bed {
     }
 }
 
-/// A night that ends with a restore: what the proof and the restore told. Panics where anything is refused.
+/// A rollout that ends with a restore: what verification and restore reported. Panics if anything is refused.
 pub async fn restored_rollout(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] {
     let executor = member("n1");
     for (act, seen) in executor.capabilities().await {
@@ -57,7 +57,8 @@ pub async fn restored_rollout(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [
     [proven, restored]
 }
 
-/// Takes one schema through a night that ends with a restore, and answers with the judge's word. Panics where anything is refused.
+/// Takes one schema through a rollout that ends with a restore, and returns the oracle's verdict. Panics if
+/// anything is refused.
 async fn survives(file: PathBuf) -> Result<String, String> {
     let bed = Bed::empty();
     // Passwords are shown elsewhere. Here they would be half of the work of a build that is not optimised.

@@ -65,7 +65,7 @@ async fn an_application_still_owns_the_extensions_that_it_made() {
     bed.server.sql("appdb", "set role appowner; alter extension pg_trgm update; drop extension hstore");
 }
 
-/// Whatever a night makes of a name still fits, up to the name of the failed database.
+/// Every name that a rollout derives from it still fits, including that of the failed database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_may_have_any_name_that_the_server_takes() {
     let mut bed = Bed::new();

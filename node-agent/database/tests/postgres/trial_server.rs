@@ -172,7 +172,7 @@ async fn neither_restore_nor_upgrade_is_blamed_for_a_trial_server_that_was_resta
     });
     assert!(refused.contains("LK5240") && refused.contains("during the trial"), "{refused}");
 
-    // Where the server stays, a restore that fails would fail at night too.
+    // If the server stays up, a restore that fails would fail in the upgrade too.
     let fails = "create or replace function slow() returns boolean language sql as $$ select current_database() = 'appdb' $$";
     bed.server.sql("appdb", fails);
     cleaned(&adapter).await;

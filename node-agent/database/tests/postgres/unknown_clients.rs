@@ -1,4 +1,4 @@
-//! Sessions nobody expected, declared infrastructure, superusers, and what the door takes.
+//! Sessions nobody expected, declared infrastructure, superusers, and what the lockout revokes.
 
 use crate::contract::unknown_clients::blocked;
 use crate::engine::*;
@@ -66,8 +66,8 @@ async fn a_forgotten_node_is_named_and_left_alone() {
     );
 }
 
-/// Two strangers, one at the server's own host: only the one whose address a person gave up is ended, and not before it is
-/// the only one.
+/// Two unknown clients, one on the server's own host: only the one whose address a person gave up is ended,
+/// and not before it is the only one.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_client_is_ended_only_where_its_address_is_given_up() {
     let bed = Bed::new();
@@ -90,7 +90,7 @@ async fn an_unknown_client_is_ended_only_where_its_address_is_given_up() {
     drop(console);
     rollout.step(&executor, "n1", Do::Quiet, token(8)).await;
     wait_for("it is ended", || given_up.was_ended());
-    // One that comes back in between is ended with the door.
+    // One that comes back in between is ended by the lockout.
     let mut again = Session::open(&bed, "app", "old node");
     rollout.step(&executor, "n1", Do::LockOut, token(9)).await;
     wait_for("it is ended again", || again.was_ended());
@@ -180,7 +180,7 @@ async fn a_session_that_appears_after_the_lockout_is_ended_and_halts() {
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
 }
 
-/// A migration takes an hour; the door is looked at all the while.
+/// A migration takes an hour; the lockout is checked throughout.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_comes_in_during_the_upgrade_is_ended_and_told() {
     let bed = Bed::new();
@@ -199,12 +199,12 @@ async fn who_comes_in_during_the_upgrade_is_ended_and_told() {
     let there = "select count(*) from pg_stat_activity where application_name = 'night script'";
     wait_for("the intruder is gone", || bed.server.sql("postgres", there) == "0");
     migrator.watch(&work).await.unwrap();
-    // Somebody gets in by the holder's own privileges, which nobody can take without stopping it.
+    // Somebody gets in by the migration's own privileges, which cannot be revoked without stopping it.
     bed.server.sql("postgres", "grant lk_main_1_20 to reporting");
     let refusal = migrator.watch(&work).await.unwrap_err();
     assert!(refusal.code.is_breach() && refusal.text.contains("reporting can log in"), "{refusal}");
 
-    // Overtaken in its sleep it touches nobody: who is there now is for its successor to judge.
+    // An agent that was overtaken while it slept ends no session: that is now up to its successor.
     bed.server.sql("postgres", "revoke lk_main_1_20 from reporting");
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     let mut rollout = rollout.granted("n3", token(30));

@@ -5,7 +5,7 @@ use crate::contract::cycle::upgrade;
 use lockkeeper_database::DatabaseAdapter;
 use secrecy::ExposeSecret;
 
-/// Opens a grant and answers what the holder's login is answered.
+/// Opens a migration attempt, and returns the server's answer to its login.
 async fn as_upgrader(bed: &Bed, migrator: &dyn DatabaseAdapter, index: u64, sql: &str) -> String {
     let mut rollout = Rollout::new("c-1").granted("n2", token(index));
     let executor = bed.adapter("n1");

@@ -115,7 +115,7 @@ async fn a_set_is_restored_beside_and_never_over() {
     assert_eq!(again.unwrap_err().code, "LK5230");
 }
 
-/// `check` looks for room where the sets go, too, and not in the night.
+/// `check` also checks the disk space for backups, before the upgrade.
 #[tokio::test]
 async fn room_is_looked_for_in_both_places() {
     let bed = Bed::new();

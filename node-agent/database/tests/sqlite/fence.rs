@@ -1,4 +1,4 @@
-//! Holders that do not let go, strangers, and crashes inside the acts.
+//! Migrations that keep their file open, unknown clients, and crashes within operations.
 
 use super::bed::*;
 use lockkeeper_agent::host::Precheck;
@@ -40,7 +40,7 @@ async fn a_frozen_migrating_node_thawed_after_takeover_writes_where_nobody_reads
     frozen.run("begin immediate");
     frozen.run("insert into record (body) values ('in the open transaction')");
     frozen.freeze();
-    // The holder cannot be proven out by looking, so its file is replaced.
+    // It cannot be verified that the migration is out, so its file is replaced.
     let closed = rollout.step(&adapter, "n1", Do::Close, token(20)).await;
     assert!(closed.evidence.contains("main-1-20.after.db is live"), "{}", closed.evidence);
     // A further grant, to another member.
@@ -105,7 +105,7 @@ async fn crashes_inside_an_act_are_finished_by_its_repetition() {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    // The link went, but the ledger still says `shutting`.
+    // The link is gone, but the fencing table still says `shutting`.
     rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
     bed.sql("ledger.db", "update door_1 set state = 'shutting'");
     rollout.step(&adapter, "n1", Do::LockOut, token(14)).await;
@@ -113,7 +113,7 @@ async fn crashes_inside_an_act_are_finished_by_its_repetition() {
     // The copy was begun, not finished.
     std::fs::write(bed.file("main-1-20.db.part"), "half a copy").unwrap();
     rollout.step(&adapter, "n1", Do::Admit, token(20)).await;
-    // The file was fenced, but the ledger still says `opening` and names the earlier file.
+    // The file was fenced, but the fencing table still says `opening` and names the earlier file.
     bed.sql(
         "ledger.db",
         "update grant_1 set state = 'opening'; update door_1 set live = 'main.db'; delete from fenced_1",
@@ -123,7 +123,7 @@ async fn crashes_inside_an_act_are_finished_by_its_repetition() {
     // The same, and then it is closed instead of opened.
     bed.sql("ledger.db", "update grant_1 set state = 'opening'; update door_1 set live = 'main.db'");
     rollout.step(&adapter, "n1", Do::Close, token(20)).await;
-    // The link was set, but the ledger still says `shut`.
+    // The link was set, but the fencing table still says `shut`.
     std::os::unix::fs::symlink("main-1-20.db", bed.file("current")).unwrap();
     rollout.step(&adapter, "n1", Do::Open, token(30)).await;
     assert_eq!(bed.current().as_deref(), Some("main-1-20.db"));
@@ -149,7 +149,7 @@ async fn a_lockout_that_arrives_after_an_unlock_that_had_nothing_to_do_is_refuse
     let Precheck::Ready { captured } = adapter.precheck(&late).await else { panic!("not ready") };
     rollout.captured = Some(captured);
     let linked = std::fs::read_link(bed.file("current")).unwrap();
-    // Meanwhile the rollout is aborted; the door is found open.
+    // Meanwhile the rollout is aborted; the database is found unlocked.
     let opened = rollout.step(&adapter, "n2", Do::Open, token(30)).await;
     assert_eq!(opened.read_back, rollout.captured);
     assert_eq!(adapter.perform(&late).await.unwrap_err().code, "LK5201");

@@ -1,4 +1,4 @@
-//! Twins, other groups, and a door somebody opened by hand.
+//! Twins, other groups, and a lockout that somebody lifted by hand.
 
 use super::bed::*;
 use lockkeeper_database::DatabaseAdapter;

@@ -1,4 +1,4 @@
-//! Locks of other migration tools in a file: whoever has it open could be the holder, and nobody else.
+//! Locks of other migration tools in a file: only a process that has it open could own one.
 
 use super::bed::*;
 use lockkeeper_core::observe::{ForeignLocks, Life, Tool};

@@ -1,4 +1,4 @@
-//! The way back on one file: the set's copy becomes the live file, the failed one is kept as fenced.
+//! Rollback of one file: the backup's copy becomes the live file, and the failed one is kept as fenced.
 
 use super::bed::*;
 use lockkeeper_agent::host::Precheck;
@@ -47,7 +47,7 @@ async fn a_touched_file_gives_way_to_the_set() {
     assert_eq!(more.outputs["loss.main"], "uncounted");
 }
 
-/// Between two grants: the set is back, reads as before, and another holder gets a file of its own.
+/// Between two attempts: the backup is restored, reads as before, and another migration gets a file of its own.
 #[tokio::test]
 async fn after_the_set_is_back_another_grant_upgrades_it() {
     let (bed, mut rollout, _set) = touched().await;

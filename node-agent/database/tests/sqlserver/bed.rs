@@ -71,7 +71,6 @@ impl Bed {
         (Self { spec, world, home }, script)
     }
 
-    /// The adapter of one member's agent.
     pub fn adapter(&self, member: &str) -> SqlServer {
         self.adapter_for(member, self.spec.clone())
     }

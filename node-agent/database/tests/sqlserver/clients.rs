@@ -13,7 +13,6 @@ use std::{
 
 const ADMIN: &str = "lockkeeper";
 
-/// See the module.
 pub struct WithClients {
     world: Arc<Mutex<World>>,
     state: Mutex<State>,
@@ -33,7 +32,6 @@ pub struct State {
     pub fencing: Option<BTreeSet<String>>,
     /// What `msdb` remembers: each backup's file, and its database.
     pub history: BTreeMap<String, String>,
-    /// The hash of each login's password, with its salt.
     hashes: BTreeMap<String, String>,
     /// The sessions of clients.
     clients: BTreeSet<u32>,

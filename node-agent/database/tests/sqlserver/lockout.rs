@@ -1,4 +1,4 @@
-//! The door: who is kept out, in which order that is done and written down, and what is given back.
+//! The lockout: who is kept out, in which order that is done and recorded, and what is restored.
 
 use super::bed::Bed;
 use crate::steps::*;
@@ -105,7 +105,7 @@ pub async fn what_the_tool_made_stays_usable_when_its_login_goes() {
     assert!(bed.world().asked.iter().any(|sql| sql.contains(&given)), "{given}");
 }
 
-/// It may own a key, a catalog or a service of the broker: that must not keep the door shut after a good upgrade.
+/// It may own a key, a catalog or a service of the broker: that must not prevent the unlock after a good upgrade.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_that_the_server_does_not_drop_is_kept_out() {
     let bed = Bed::new();

@@ -1,4 +1,4 @@
-//! Accounts of Windows: a declared one holds the grant in place of a minted login, and only an agent on Windows logs in as one.
+//! Windows accounts: a declared one migrates in place of a temporary login, and only an agent on Windows logs in as one.
 
 use super::bed::Bed;
 use crate::steps::*;

@@ -1,5 +1,5 @@
-//! The way back after the point of no return: the proven set is there again, the failed database is kept, and nothing is restored from
-//! a set that the server or the agent refuses.
+//! Rollback after the point of no return: the verified backup is restored, the failed database is kept, and nothing is
+//! restored from a backup that the server or the agent refuses.
 
 use super::bed::Bed;
 use crate::steps::*;
@@ -67,7 +67,7 @@ pub async fn a_touched_database_is_what_it_was_and_the_failed_one_is_kept() {
         ];
         assert!(order.is_sorted(), "{order:?}");
     }
-    // The ledger was raised: an executor that slept through it can neither open nor restore.
+    // The stored token was raised: an executor that slept through it can neither unlock nor restore.
     for what in [Do::Open, Do::Restore] {
         let stale = act_refused(&executor, &rollout.work("n1", what, token(32))).await;
         assert_eq!(stale.code, "LK5201", "{what:?}");
@@ -76,7 +76,7 @@ pub async fn a_touched_database_is_what_it_was_and_the_failed_one_is_kept() {
     assert_eq!(bed.logins(), "app,lockkeeper,reporting");
 }
 
-/// Whatever is wrong with the set, or the door, the failed database stays as it is and nothing is left beside it.
+/// Whatever is wrong with the backup or the lockout, the failed database stays as it is and nothing is left beside it.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_restored_from_a_refused_backup() {
     let (bed, rollout, set) = touched().await;

@@ -14,7 +14,6 @@ const GREETING: [u8; 18] = [0, 0, 11, 0, 6, 1, 0, 17, 0, 1, 0xff, 16, 0, 0, 0, 0
 /// The end of an answer; the second byte is 2 after an error.
 const DONE: [u8; 13] = [0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
-/// What a client logs in with.
 pub struct LogIn {
     pub user: String,
     pub password: String,

@@ -6,12 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Where the server puts a backup whose name has no directory.
 const BACKUPS: &str = r"D:\backup\";
 
-/// A database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Database {
-    /// What it holds.
     pub content: String,
-    /// Whose it is.
     pub owner: String,
     /// Whether it takes one session only.
     pub single: bool,
@@ -23,7 +20,6 @@ pub struct Database {
     pub source: Option<String>,
 }
 
-/// A backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
     /// What its medium is called.
@@ -39,7 +35,7 @@ pub struct Shelf {
     pub backups: BTreeMap<String, Backup>,
     /// Once, the connection ends after a statement with these words, or in the middle of it if that takes long.
     pub cut: Option<String>,
-    /// Databases that the ledger knows as ours.
+    /// Databases that the fencing table lists as ours.
     beside: BTreeSet<String>,
 }
 
@@ -55,7 +51,6 @@ impl Shelf {
         Self { databases: [("appdb".to_owned(), appdb)].into(), ..Self::default() }
     }
 
-    /// Names of all databases.
     pub fn names(&self) -> String {
         self.databases.keys().map(String::as_str).collect::<Vec<_>>().join(",")
     }

@@ -1,4 +1,4 @@
-//! A database snapshot as the way back.
+//! A database snapshot as the backup method.
 
 use super::{
     bed::Bed,

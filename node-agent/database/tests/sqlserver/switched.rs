@@ -49,7 +49,6 @@ pub fn write_scripts(directory: &Path, merge: bool, new: &str) {
     }
 }
 
-/// Two servers.
 pub struct Pair {
     pub first: Bed,
     pub second: Bed,

@@ -23,7 +23,7 @@ async fn by_day(bed: Bed) {
     assert_eq!(adapter.facts("").await.unwrap().schema, "catalog:0123456789ab");
 }
 
-/// Everything is heard here, whichever other tests run: a night with each kind of end.
+/// Every statement is recorded here, whichever other tests run: one rollout for each kind of ending.
 #[test]
 fn the_vendors_parsers_take_every_statement() {
     lockout::one_migrating_node_gets_in_and_everything_is_given_back();

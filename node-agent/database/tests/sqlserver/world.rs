@@ -1,5 +1,5 @@
-//! What the scripted server knows: its logins, who is in, its databases, and the rows of the ledger. It answers a statement by words
-//! in it.
+//! What the scripted server knows: its logins, sessions, databases, and the rows of the fencing table. It
+//! answers a statement by words in it.
 
 use super::shelf::Shelf;
 use std::{
@@ -15,7 +15,6 @@ pub fn heard() -> Vec<String> {
     HEARD.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
 }
 
-/// An answer to a batch.
 pub enum Reply {
     /// Rows of texts.
     Rows(Vec<Vec<String>>),
@@ -25,10 +24,8 @@ pub enum Reply {
     Gone,
 }
 
-/// A row by its columns.
 type Row = BTreeMap<String, String>;
 
-/// The server's state.
 #[derive(Default)]
 pub struct World {
     /// Logins, and whether they are switched off.
@@ -218,7 +215,7 @@ impl World {
         self.fencing_rows(sql)
     }
 
-    /// Rows of a table of the ledger, with the columns that the adapter wants of it.
+    /// Rows of one of the fencing tables, with the columns that the adapter asks for.
     fn fencing_rows(&self, sql: &str) -> Vec<Vec<String>> {
         if sql.starts_with("select detail from lockkeeper.dbo.audit_1") {
             let rollout = sql.split("rollout = ").nth(1).unwrap().split(' ').next().unwrap();

@@ -1,5 +1,5 @@
-//! The door's drill: an upgrader that writes all the time is frozen, shut out, and thawed while another one works. What it
-//! then tries is counted by the upgrader itself, and what landed by the server's own client.
+//! The lockout drill: an upgrader that writes all the time is frozen, locked out, and thawed while another one works. What
+//! it then tries is counted by the upgrader itself, and what landed by the server's own client.
 
 use crate::steps::*;
 use lockkeeper_agent::host::Work;
@@ -25,7 +25,7 @@ while :; do
 done
 "#;
 
-/// An engine's server with a table `landed (who varchar(20), n int)` that a holder may write.
+/// An engine's server with a table `landed (who varchar(20), n int)` that a migration may write.
 pub struct Ground<'a> {
     pub engine: &'a str,
     /// The engine's client, as a shell runs it with `$HOST`, `$PORT`, `$USER` and `$DATABASE`: reads statements.

@@ -82,8 +82,8 @@ pub fn schemas(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Takes every schema through a night of its own, two at a time: most of it is waiting. Panics in the end where one did not come
-/// back, with why.
+/// Takes every schema through a rollout of its own, two at a time: most of it is waiting. Panics at the end, with the reason,
+/// if one did not come back.
 #[expect(clippy::print_stdout, reason = "says of each of many how it went")]
 pub async fn all_come_back<F>(files: Vec<PathBuf>, rollout: impl Fn(PathBuf) -> F)
 where

@@ -68,7 +68,6 @@ pub fn token(index: u64) -> Token {
     Token { generation: Generation(1), index: LogIndex(index) }
 }
 
-/// The database action a test wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Do {
     Quiet,

@@ -66,7 +66,6 @@ fn password(spec: &DatabaseSpec) -> Vec<String> {
     ]
 }
 
-/// Who is in.
 pub fn sessions(spec: &DatabaseSpec) -> Vec<String> {
     let mut lines = password(spec);
     if spec.instances.len() > 1 {
@@ -155,7 +154,7 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
     lines
 }
 
-/// Takes the way in of a grant's holder away.
+/// Revokes the migration's access.
 pub fn lock_out_migration(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
     let mut lines = password(spec);
     match login_name(name, token) {

@@ -1,5 +1,5 @@
-//! What a rollout will need of the server, tried by harmless real acts: the night is too late to learn that the
-//! administrator may not make logins, or that the programs are older than the server.
+//! Tries what a rollout needs of the server, by real but harmless operations. The upgrade is too late to learn that the
+//! administrator may not create logins, or that the programs are older than the server.
 
 use super::{
     Found, Maria, MariaDb,
@@ -185,7 +185,7 @@ impl MariaDb {
         made.and(dropped).map(|()| LOGIN_MADE.to_owned())
     }
 
-    /// Looks who the door would keep out, and how.
+    /// Checks who would be locked out, and how.
     async fn keep_out(&self, found: &Found) -> Answer<String> {
         let sorted = self.sorted(found, None).await?;
         no_superusers(&sorted)?;

@@ -88,7 +88,6 @@ async fn samples(session: &MariadbSession, sampled: &[String]) -> Answer<Vec<(St
 
 #[async_trait]
 impl Catalog for Maria {
-    /// Reads what the session's database is made of.
     async fn description(session: &MariadbSession) -> Answer<Description> {
         let (objects, mut lines) = shown(session).await?;
         lines.extend(objects.iter().map(Shown::line));

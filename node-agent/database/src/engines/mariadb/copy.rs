@@ -1,4 +1,4 @@
-//! A copy of the live database, made while its users work, and a login that is to it what an upgrade's login is at night.
+//! A copy of the live database, made while its users work, and a login with the rights on it that a migration would have.
 //!
 //! A statement may name any database of the server, so only privileges keep the tool apart: its login has them on the copy alone,
 //! and every trigger, routine, event and view of the copy acts as that login.

@@ -70,7 +70,6 @@ const NAMES: &str = "--";
 /// What is said of a view whose tables, columns or definer are gone.
 const BROKEN_VIEW: [&str; 2] = ["1356", "1449"];
 
-/// What is dumped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Content<'t> {
     /// Everything but the rows of these tables.

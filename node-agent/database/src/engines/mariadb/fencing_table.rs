@@ -1,4 +1,5 @@
-//! The ledger in MariaDB: account changes commit by themselves, so they cannot share a transaction with its rows.
+//! The fencing table in MariaDB: account changes commit by themselves, so they cannot share a transaction
+//! with its rows.
 
 use super::{Maria, galera, session::MariadbSession, sql::literal};
 use crate::{
@@ -21,8 +22,7 @@ const LOCK_SECONDS: u32 = 10;
 /// Idle limit of a session that is in no act: longer than any dump.
 const IDLE_SECONDS: u32 = 172_800;
 
-/// The ledger's tables. Nothing here is ever altered after release; a new shape gets new names. The last one made tells
-/// for all.
+/// The fencing tables. They are never altered after release; a new layout gets new names. If the last exists, all do.
 const TABLES: [&str; 5] = [
     "create table if not exists lockkeeper.target_1 (
         name varchar(64) not null primary key, address varchar(300) not null, fingerprint varchar(64) not null,

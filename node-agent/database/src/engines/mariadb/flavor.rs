@@ -4,12 +4,9 @@ use super::session::MariadbSession;
 use crate::{Answer, DatabaseCode, shared::instance::Instance};
 use lockkeeper_core::cluster::{DatabaseSpec, Engine};
 
-/// Which of the two a server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flavor {
-    /// MariaDB.
     MariaDb,
-    /// MySQL.
     MySql,
 }
 
@@ -80,7 +77,6 @@ impl Flavor {
 }
 
 impl MariadbSession {
-    /// What the server is.
     pub(super) fn flavor(&self) -> Flavor {
         Flavor::of_version(self.version())
     }

@@ -33,7 +33,6 @@ const CONTENT_OPTIONS: [&str; 11] = [
 
 /// An object, as the server would make it again.
 pub(super) struct Shown {
-    /// What SHOW CREATE calls its kind.
     pub kind: String,
     /// The columns that SHOW CREATE answers; the first is the object's name.
     pub columns: Vec<String>,

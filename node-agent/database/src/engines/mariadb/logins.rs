@@ -115,7 +115,7 @@ impl Logins for Maria {
         privileges::give_back(act, group, database).await
     }
 
-    /// What the ledger still has to give back is missing, whoever it is for.
+    /// Whatever the fencing table still lists as revoked counts as missing, for any account.
     async fn missing(
         session: &MariadbSession,
         group: &ClusterId,
@@ -145,8 +145,8 @@ impl Logins for Maria {
         Lockout::of(account, database).1 == Lockout::Take
     }
 
-    /// The role that `owner` names, which the holder gets beside all privileges on the database, must not be able to open
-    /// the door.
+    /// The migration gets the role that `owner` names, besides all privileges on the database. That role must not be able
+    /// to lift the lockout.
     async fn harmless_owner(session: &MariadbSession, spec: &DatabaseSpec) -> Answer<()> {
         let owner = &spec.owner;
         if owner.is_empty() {

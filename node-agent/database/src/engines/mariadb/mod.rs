@@ -1,4 +1,5 @@
-//! MariaDB 10.6 and later, and MySQL 8 as its dialect: door `login`, an advisory grant ledger in a database of its own, dump and restore beside.
+//! MariaDB 10.6 and later, and MySQL 8 as its dialect: lockout method `login`, an advisory fencing table in a database of its
+//! own, dump and restore beside.
 //!
 //! Account changes commit by themselves, so every act keeps one connection and one lock of the server, and writes what it
 //! is about to do first. In the target nothing but reading is done by the administrator; changes there belong to the login
@@ -72,10 +73,8 @@ use session::MariadbSession;
 #[derive(Default)]
 pub struct Maria;
 
-/// One MariaDB database.
 pub type MariaDb = LoginAdapter<Maria>;
 
-/// The server as it was found.
 type Found = advisory::ConnectedServer<Maria>;
 
 impl Dialect for Maria {

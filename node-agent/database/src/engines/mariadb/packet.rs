@@ -28,12 +28,10 @@ const FIXED: usize = 32;
 pub struct Packet {
     /// Its place in one exchange.
     pub number: u8,
-    /// What it says.
     pub body: Vec<u8>,
 }
 
 impl Packet {
-    /// The next one.
     pub async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let [low, middle, high, number] = from.read_u32_le().await?.to_le_bytes();
         let mut body = vec![0; usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low)];
@@ -138,11 +136,9 @@ impl Packet {
 pub struct Hello {
     can: u32,
     fixed: Vec<u8>,
-    /// Who it is.
     pub user: Vec<u8>,
     /// With its length.
     proof: Vec<u8>,
-    /// Where it wants to work.
     pub database: Option<Vec<u8>>,
     rest: Vec<u8>,
 }

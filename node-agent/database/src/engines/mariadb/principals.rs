@@ -56,7 +56,7 @@ mod bit {
     pub const RELOAD: u64 = all(&[6]);
 }
 
-/// Databases of others: not the server's own, not the ledger's, and none that was made from `{database}`.
+/// Other people's databases: not the server's own, not the fencing table's, and none made from `{database}`.
 const OTHERS: &str = "
     select schema_name from information_schema.schemata
     where schema_name not in ('mysql', 'sys', 'information_schema', 'performance_schema', 'lockkeeper', {database})
@@ -65,7 +65,7 @@ const OTHERS: &str = "
 /// How an account is kept out of one database, as the end of the name that it is kept out by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lockout {
-    /// It has nothing else on the server: it is locked. Also every account that a door of an earlier build keeps out.
+    /// It has nothing else on the server: it is locked. So is every account in a lockout by an earlier build.
     Lock,
     /// It has more: what it has on this database is taken.
     Take,
@@ -87,7 +87,6 @@ impl Lockout {
     }
 }
 
-/// What somebody may do in the database.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Rights {
     enter: bool,
@@ -161,7 +160,7 @@ async fn read(session: &MariadbSession, database: &str) -> Answer<Stored> {
         };
         stored.rights.entry((user, host)).or_default().add(more);
     }
-    // What a door of another database took is given back when that opens.
+    // What another database's lockout revoked comes back with that unlock.
     for key in privileges::taken_elsewhere(session, database).await? {
         stored.rights.entry(key).or_default().elsewhere = true;
     }
@@ -193,12 +192,12 @@ async fn classified_accounts(session: &MariadbSession, database: &str) -> Answer
     let running = session.value(&format!("{DEFINERS}{}", literal(database))).await? != "0";
     // Nobody is harmed by a lock where there is nothing else to use.
     let others = !session.column(&others(database)).await?.is_empty();
-    // Who is locked already is known by its account: an earlier door may have done it.
+    // An account that is locked already is listed as a whole: an earlier lockout may have locked it.
     let apart = |key: &AccountKey, locked: bool| {
         let has = reach(key, &rights, &roles);
         others && has.enter && has.elsewhere && !locked && !has.open
     };
-    // The server opens every table for the answer, and waits for whoever changes one. While the door is shut nobody needs it.
+    // To answer, the server opens every table, and waits for whoever changes one. During the lockout nobody needs the answer.
     let mut acting = Vec::new();
     if accounts.iter().any(|(login, host, locked)| apart(&(login.clone(), host.clone()), *locked)) {
         acting = session.column(&sql::about(ACTING, database)).await?;

@@ -1,15 +1,15 @@
 //! Privileges on one database: taken from those who also use others, and given back. An account can only be locked out of the whole
 //! server, so that is left to accounts that have nothing else there.
 //!
-//! The server tells them as the statements that give them again. They are kept in the ledger before they are taken, and until each
-//! is read back.
+//! The server reports them as the statements that grant them again. They are stored in the fencing table before they are
+//! revoked, and kept until each is read back.
 
 use super::{Maria, application::OWNS, session::MariadbSession, sql};
 use crate::{Answer, DatabaseCode, advisory::fencing_table::AccountLock, lockout::sessions::SAMPLE_GAP};
 use lockkeeper_core::ids::ClusterId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What was taken and not given back yet. Made by the first act that needs it: ledgers of earlier builds have none.
+/// What was revoked and is not restored yet. Created when first needed: earlier builds did not have this table.
 pub(super) const NOTES: &str = "
     create table if not exists lockkeeper.taken_1 (
         id bigint unsigned not null auto_increment primary key, name varchar(64) not null, grp varchar(128) not null,
@@ -158,7 +158,7 @@ pub async fn take(
     for who in whom {
         taken.extend(held(session, database, who).await?);
     }
-    // A ledger of an earlier release can lack the table.
+    // The fencing database of an earlier release can lack this table.
     if session.value(HAS_NOTES).await? == "0" {
         session.run(NOTES).await?;
     }
@@ -225,7 +225,7 @@ pub async fn owners_taken(
     Ok(owners.filter(|(_, host)| !host.is_empty()).map(Into::into).collect())
 }
 
-/// From whom the doors of other databases took something.
+/// The accounts from which the lockouts of other databases have revoked something.
 pub async fn taken_elsewhere(session: &MariadbSession, database: &str) -> Answer<Vec<(String, String)>> {
     if session.value(HAS_NOTES).await? == "0" {
         return Ok(Vec::new());
@@ -355,7 +355,7 @@ pub async fn on_routines(session: &MariadbSession, group: &ClusterId, database: 
     Ok(all.into_iter().collect())
 }
 
-/// Keeps statements of [`on_routines`] to be given when the door opens: nobody may run a routine before.
+/// Stores statements of [`on_routines`] for the unlock: nobody may run a routine before it.
 pub async fn note_routines(
     session: &MariadbSession,
     group: &ClusterId,

@@ -1,5 +1,5 @@
-//! Takes the sessions of a tool on trial to the copy: who asks for the live database gets that, and who comes with another login
-//! than the trial's is refused. What the server denies is noted, for the night's login may be let do it.
+//! Relays the sessions of a tool on trial to the copy: a request for the live database gets the copy, and any login but the
+//! trial's is refused. What the server denies is noted, because the real migration's login may be allowed to do it.
 //!
 //! The tool talks without compression, and its TLS ends here; the connection to the server has its own.
 

@@ -18,7 +18,6 @@ use std::time::Duration;
 /// How much longer than the server's own limit an answer may take to arrive.
 const ANSWER_SLACK: Duration = Duration::from_secs(5);
 
-/// One logged-in connection.
 pub type MariadbSession = session::AdvisorySession<Maria>;
 
 #[async_trait]

@@ -198,7 +198,7 @@ async fn tables(session: &MariadbSession, database: &str) -> Answer<Vec<String>>
     session.column(&format!("{TABLES}{} order by 1", sql::literal(database))).await
 }
 
-/// Drops what cannot move, of a database whose door is shut and which has a dump of it.
+/// Drops what cannot be moved, from a database that is locked and has a dump of it.
 pub(super) async fn drop_programs(session: &MariadbSession, database: &str) -> Answer<()> {
     // A replica may have the database under another name.
     let is_inside = session.value("select coalesce(database(), '')").await? == database;

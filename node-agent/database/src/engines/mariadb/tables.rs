@@ -25,7 +25,6 @@ const TAKES_HISTORY: &str = "
 /// How a statement of [`exact_defaults`] begins.
 pub const EXACT_DEFAULT: &str = "ALTER TABLE ";
 
-/// A table of the application's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ApplicationTable {
     pub name: String,

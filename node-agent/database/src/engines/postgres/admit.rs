@@ -1,4 +1,4 @@
-//! Letting the holder in: one login, made for this token alone, in the same transaction as the grant's row.
+//! Admitting the migration: one login, created for this token alone, in the same transaction as the attempt's row.
 
 use super::{
     ConnectedServers, Postgres, connect,
@@ -23,7 +23,7 @@ const ROLE: &str = "
     select r.rolcanlogin::text, coalesce(shobj_description(r.oid, 'pg_authid'), '')
     from pg_roles r where r.rolname = $1";
 
-/// The owner role, by name or as the database's owner, with what would let it open the door itself.
+/// The owner role, by name or as the database's owner, with what would let it lift the lockout.
 const OWNER: &str = "
     select r.rolname::text, r.rolsuper::text, r.rolcreaterole::text from pg_roles r
     where r.rolname = coalesce(nullif($2, ''), (select pg_get_userbyid(datdba)::text from pg_database where datname = $1))";
@@ -106,8 +106,8 @@ impl Admits for Postgres {
 }
 
 impl Postgres {
-    /// Makes a role what the holder of a grant is: a login with the application's rights and settings in `database`. What it still
-    /// needs is the privilege to connect.
+    /// Makes a role a migration's login, with the application's rights and settings in `database`. It still needs the
+    /// privilege to connect.
     pub(super) fn as_upgrader(
         &self,
         login: &str,
@@ -132,7 +132,8 @@ impl Postgres {
         statements.join("; ")
     }
 
-    /// The role whose objects the upgrade changes. It must not be able to open the door by itself, unless the cluster file accepts that.
+    /// The role whose objects the upgrade changes. It must not be able to lift the lockout, unless the
+    /// cluster file accepts that.
     pub(super) async fn owner(&self, session: &PostgresSession) -> Answer<String> {
         Ok(self.owner_with_createrole(session).await?.0)
     }

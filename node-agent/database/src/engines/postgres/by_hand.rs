@@ -1,4 +1,4 @@
-//! PostgreSQL's door: who may connect to one database. Everybody's login stays, for it may serve others on the server.
+//! PostgreSQL's lockout: who may connect to one database. Logins stay enabled, as they may use other databases.
 
 use super::{
     sql,
@@ -192,8 +192,8 @@ pub fn open(
     lines
 }
 
-/// Gives back to every role what the ledger holds of it, as the owner. The ledger is asked by name: a set that was restored by
-/// hand is another database to it.
+/// Restores each role's privileges from the fencing table, as the owner. The rows are found by name: a backup that was
+/// restored by hand has another identity.
 fn from_fencing_table(spec: &DatabaseSpec, group: &ClusterId) -> String {
     format!(
         "do $$ declare way jsonb; who text; begin for way in select jsonb_array_elements(d.captured::jsonb->{connect}) from \
@@ -215,7 +215,7 @@ fn from_fencing_table(spec: &DatabaseSpec, group: &ClusterId) -> String {
     )
 }
 
-/// Takes the way in of a grant's holder away; `end` makes the line that ends the sessions of a login.
+/// Revokes the migration's access; `end` makes the line that ends the sessions of a login.
 pub fn lock_out_migration(
     spec: &DatabaseSpec,
     name: &DatabaseName,

@@ -1,5 +1,5 @@
-//! What a rollout will need of the server, tried by harmless real acts: the night is too late to learn that the
-//! administrator may not make logins, or that the programs are older than the server.
+//! Tries what a rollout needs of the server, by real but harmless operations. The upgrade is too late to learn that the
+//! administrator may not create logins, or that the programs are older than the server.
 
 use super::{
     ConnectedServers, Postgres, catalog,
@@ -39,7 +39,6 @@ const LEFT_AFTER: Duration = Duration::from_secs(3_600);
 /// What the databases of a check are called before their random part, and say of themselves before their time.
 const PREFIX: &str = "lk_check_";
 
-/// What came of trying the structure.
 enum Tried {
     /// It came back.
     Whole(String),

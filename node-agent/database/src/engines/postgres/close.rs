@@ -1,4 +1,4 @@
-//! What becomes of a holder's login when its grant is closed.
+//! What becomes of the migration's login when its attempt is closed.
 
 use super::{
     ConnectedServers, Postgres,

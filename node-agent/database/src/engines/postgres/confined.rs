@@ -73,7 +73,6 @@ const RUN_CODE: &str = "
         or c.reltype in (select castsource from pg_cast where castmethod = 'f'))
     order by 1 limit 6";
 
-/// As whom a query runs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader<'a> {
     role: &'a str,

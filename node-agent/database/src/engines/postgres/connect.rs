@@ -1,5 +1,5 @@
-//! The privilege to connect to one database: read, taken, lent and given back, always within an act of the ledger. Whoever
-//! has another database on this server notices nothing.
+//! The privilege to connect to one database: read, revoked, lent and restored, always within a transaction of the fencing
+//! table. Other databases on the server are not affected.
 
 use super::{
     fencing_table::FencedTransaction,
@@ -23,7 +23,6 @@ const WAYS: &str = "
     from pg_database d, aclexplode(coalesce(d.datacl, acldefault('d', d.datdba))) a
     where d.datname = $1 and a.privilege_type = 'CONNECT'";
 
-/// Every role.
 const ROLES: &str = "select rolname::text from pg_roles";
 
 /// Whether the database `$1` can be made a template for the time being. Whoever may make databases could copy a template, so
@@ -62,7 +61,7 @@ async fn ways(session: &PostgresSession, database: &str) -> Answer<BTreeSet<Conn
         .collect()
 }
 
-/// What a door that is shut now would take; `kept` is what it keeps already.
+/// What a lockout would revoke now; `kept` is what it has revoked already.
 pub async fn would_take(session: &PostgresSession, database: &str, kept: Option<Taken>) -> Answer<Taken> {
     let mut taken = kept.unwrap_or_default();
     if taken.connect.is_none() {
@@ -124,8 +123,8 @@ pub async fn take(
     Ok(())
 }
 
-/// Takes again what somebody gave while the door is shut, such as an upgrade's tool that grants privileges as the owner. It
-/// is given back with the rest. A door that an older build shut holds by other means.
+/// Revokes again what was granted during the lockout, for instance by an upgrade tool acting as the owner. It is restored
+/// with the rest. A lockout by an older build works by other means.
 pub async fn hold(
     act: &FencedTransaction<'_>,
     group: &ClusterId,
@@ -149,8 +148,8 @@ pub async fn hold(
     act.put_lockout(&LockoutRow { captured: taken.to_text()?, ..lockout.clone() }).await
 }
 
-/// Shuts a database that takes the name of one whose door is shut, which is called `aside` from now on. What will be given
-/// back is what the earlier one had. Answers what the ledger has to hold.
+/// Locks a database that takes the name of a locked one, which is called `aside` from now on. The unlock will grant what
+/// the earlier one had. Returns the value for the fencing table.
 pub async fn take_over(
     session: &PostgresSession,
     database: &str,
@@ -238,7 +237,6 @@ pub async fn give_back(session: &PostgresSession, database: &str, taken: &Taken)
     Ok(())
 }
 
-/// Every role of the session's server.
 pub async fn roles(session: &PostgresSession) -> Answer<BTreeSet<String>> {
     Ok(session.column(ROLES, &[]).await?.into_iter().collect())
 }

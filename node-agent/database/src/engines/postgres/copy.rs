@@ -1,4 +1,4 @@
-//! A copy of the live database, made while its users work, and a login that is to it what an upgrade's login is at night.
+//! A copy of the live database, made while its users work, and a login with the rights on it that a migration would have.
 //!
 //! What belongs to the application's owner in the live database belongs to a role of our own in the copy. So no statement that names a
 //! database or a role can change the live one.
@@ -377,7 +377,7 @@ impl Postgres {
             None => self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?,
         };
         let (instance, login) = (&live.instance, &found.login);
-        // A standby ends readings for reasons of its own, which the night does not meet.
+        // A standby cancels queries for reasons of its own, which do not affect the upgrade.
         let of_reading = |refusal| {
             if *instance == found.primary.instance { refusal } else { trial_server::of_trial_server(refusal) }
         };
@@ -392,7 +392,7 @@ impl Postgres {
         durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
         let (dump, mark) = (directory.join(DUMP), self.mark_beside(found));
         begins(TrialPart::Backup);
-        // The night takes the program's word, so here the whole way back is tried.
+        // The upgrade trusts the backup program, so the whole restore is tried here.
         if matches!(self.spec.backup_method, BackupMethod::Program(_)) {
             self.could_save(found).await?;
             let (make, properties) = self.noted(found, &live).await?;
@@ -421,7 +421,7 @@ impl Postgres {
         let (instance, login) = found.copies();
         let restore = restorer.restore_as(server, instance, login, source, name, &mark);
         if matches!(self.spec.backup_method, BackupMethod::Copy) {
-            // At night no dump is relied on.
+            // The upgrade does not rely on a dump.
             drop(keeper);
             restore.await?;
             return settle(server, login, source, name).await.map(|()| bytes);
@@ -436,7 +436,8 @@ impl Postgres {
         let (rows, left_out) = if restorer.engine.rate.is_some() {
             (read.await.map_err(of_reading)?, restore.await?)
         } else {
-            // Side by side it takes as long as at night. No error drops the restore, which may not have marked its database yet.
+            // Run side by side, this takes as long as in the upgrade. No error drops the restore, which may
+            // not have marked its database yet.
             let (rows, left_out) = futures::join!(read, restore);
             (rows.map_err(of_reading)?, left_out?)
         };

@@ -38,10 +38,8 @@ const GENTLY: &str = " -c max_parallel_maintenance_workers=0 -c backend_flush_af
 /// would wait behind it.
 const PATIENCE: &str = "--lock-wait-timeout=2000";
 
-/// What is dumped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum What<'a> {
-    /// All of it.
     Everything,
     /// All of it as of the moment that another session exported.
     #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]

@@ -1,7 +1,7 @@
-//! The grant ledger: a small database of our own beside the target, and the only place roles are changed from.
+//! The fencing table: a small database of our own beside the target, and the only place from which roles are changed.
 //!
-//! Every act is one transaction that first locks the target's row, compares places and tokens, then changes roles and
-//! rows together. Role changes are shared by all databases of a server, so they commit or vanish with the ledger.
+//! Each operation is one transaction that locks the target's row, compares locations and tokens, and then changes roles
+//! and rows together. All databases of a server share its roles, so role changes commit or roll back with the rows.
 
 use super::{
     moved::has_moved,
@@ -25,13 +25,13 @@ use lockkeeper_core::{
 use std::collections::BTreeSet;
 use tokio_postgres::{error::SqlState, types::ToSql};
 
-/// Name of the ledger's database.
+/// Name of the fencing table's database.
 pub const FENCING_DATABASE: &str = "lockkeeper";
 
-/// Databases a server has from its making; one of them is needed to make the ledger from.
+/// Databases that a new server has; one of them is needed to create the fencing database.
 pub(super) const MAINTENANCE: [&str; 2] = ["postgres", "template1"];
 
-/// The ledger's tables. Nothing here is ever altered after release; a new shape gets a new schema's name.
+/// The fencing tables. They are never altered after release; a new layout gets a new schema name.
 const TABLES: &str = "
 create schema if not exists ledger_1;
 create table if not exists ledger_1.target (
@@ -98,21 +98,18 @@ impl DatabaseLocation {
     }
 }
 
-/// A session on a server, on the ledger if there is one.
+/// A session on a server, in the fencing database if there is one.
 #[derive(Debug)]
 pub struct ServerSession {
-    /// The connection.
     pub session: PostgresSession,
-    /// Which instance it is.
     pub instance: Instance,
-    /// Whether the session is on the ledger; otherwise the server has none yet.
+    /// Whether the session is in the fencing database; otherwise the server has none yet.
     pub has_fencing_table: bool,
     /// Whether it replays another server's log.
     pub standby: bool,
 }
 
 impl ServerSession {
-    /// Logs in on an instance.
     pub async fn open(instance: &Instance, login: &Login, purpose: Purpose) -> Answer<Self> {
         for database in [FENCING_DATABASE].into_iter().chain(MAINTENANCE) {
             if let Some(session) = PostgresSession::open(instance, database, login, purpose).await? {
@@ -184,7 +181,7 @@ impl ServerSession {
         })
     }
 
-    /// Goes on in the ledger, which is made if it is missing.
+    /// Reconnects to the fencing database, which is created if it is missing.
     pub async fn into_fencing_table(self, login: &Login) -> Answer<Self> {
         if self.has_fencing_table {
             return Ok(self);
@@ -213,7 +210,7 @@ impl ServerSession {
     }
 }
 
-/// What the ledger holds, read without a lock; nothing when the server has none.
+/// The rows of the fencing table, read without a lock; empty if the server has none.
 pub async fn look(server: &ServerSession, place: &DatabaseLocation) -> Answer<FencingRows> {
     if !server.has_fencing_table || server.session.value(MADE, &[]).await? != "true" {
         return Ok(FencingRows::default());
@@ -228,7 +225,7 @@ pub struct FencedTransaction<'s> {
     session: &'s PostgresSession,
     /// Whose rows are locked.
     pub place: &'s DatabaseLocation,
-    /// What the ledger held when the lock was got.
+    /// The rows of the fencing table when the lock was acquired.
     pub rows: FencingRows,
 }
 
@@ -287,8 +284,8 @@ impl<'s> FencedTransaction<'s> {
         self.session
     }
 
-    /// Goes on with the database that is called `name` now: grants, door and mark follow it, with the door as `row` says.
-    /// What was called so before keeps nothing but its audit.
+    /// Moves attempts, lockout and mark to the database that is now called `name`, with the lockout as in `row`. The
+    /// database that had the name before keeps only its audit.
     pub async fn follow(&self, name: &str, row: &LockoutRow) -> Answer<()> {
         self.put_lockout(row).await?;
         let found =
@@ -413,8 +410,8 @@ impl Acting for FencedTransaction<'_> {
     }
 }
 
-/// Refuses when the ledger knows this very database at another address or on another host: one of both is a copy.
-/// Only a fail-over moves a database: to a later timeline, and to an instance that is listed with a known one. Answers the
+/// Refuses if the fencing table knows this very database at another address or on another host: one of the two is a copy.
+/// Only a failover moves a database: to a later timeline, and to an instance that is listed with a known one. Returns all
 /// instances that were ever declared.
 async fn same_place(session: &PostgresSession, place: &DatabaseLocation) -> Answer<BTreeSet<String>> {
     let known = session
@@ -440,7 +437,7 @@ async fn same_place(session: &PostgresSession, place: &DatabaseLocation) -> Answ
     Ok(instances)
 }
 
-/// Instances as the ledger keeps them.
+/// Instances as the fencing table stores them.
 fn listed(instances: &BTreeSet<String>) -> String {
     instances.iter().map(String::as_str).collect::<Vec<_>>().join("\n")
 }

@@ -194,7 +194,7 @@ async fn rows(
         .map_err(|error| DatabaseCode::QueryShape.refuse(format!("a row is not JSON: {error}")))
 }
 
-/// Holders of advisory locks, with how many wait for each.
+/// Sessions that hold advisory locks, with how many wait for each.
 fn held(
     rows: Vec<PostgresRow>,
     sessions: &BTreeMap<String, foreign::ForeignSession>,

@@ -19,7 +19,7 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
 use std::collections::BTreeSet;
 
-/// Whether the session's login passes every door.
+/// Whether the session's login bypasses every lockout.
 const IS_SUPERUSER: &str = "select current_setting('is_superuser')";
 
 #[async_trait]
@@ -55,7 +55,7 @@ impl LocksOut for Postgres {
         let mut taken = kept(work, &act.rows)?.unwrap_or_default();
         connect::add_superuser(session, &mut taken, self.spec.access.superuser()).await?;
         connect::take(session, &self.spec.name, &mut taken, &stay, migration_login).await?;
-        // Nothing is shut as long as somebody would get in all the same.
+        // The lockout is not committed while somebody could still connect.
         no_leak(&self.sorted_by(session, login, writers, migration_login).await?)?;
         Ok((taken.to_text()?, format!("took {}", taken.told())))
     }

@@ -1,4 +1,4 @@
-//! Counting what a restore would give up: rows written since the door was reopened.
+//! Counting what a restore would lose: rows written since the unlock.
 //!
 //! The engine's own counters are compared, which also count rows of transactions that were rolled back and rows the
 //! application wrote for itself, so the count is never below the number of acknowledged writes. A table takes its count along when
@@ -75,7 +75,7 @@ impl WriteCounters {
         Ok(read)
     }
 
-    /// What the step that reopens the door leaves.
+    /// The output of the unlock step.
     pub fn text(&self) -> String {
         let counters = format!("{}/{}/{}/{}", self.newest, self.tables, self.rows, self.epoch);
         // With a fifth part 0.4.0 counts nothing, as it should on such a server.

@@ -1,7 +1,7 @@
-//! PostgreSQL 13 and later: door `login`, grant ledger in a database of its own, dump and restore beside.
+//! PostgreSQL 13 and later: lockout method `login`, fencing table in a database of its own, dump and restore beside.
 //!
-//! Roles are changed in the ledger's database only, in one transaction with the ledger's rows. In the target nothing
-//! but reading is done by the administrator; changes there belong to the login of the grant.
+//! Roles are changed only in the fencing database, in one transaction with its rows. The administrator only reads in
+//! the target; changes there belong to the migration's login.
 
 mod admit;
 mod backup;
@@ -107,7 +107,6 @@ impl Default for Pg {
     }
 }
 
-/// One PostgreSQL database.
 pub type Postgres = LoginAdapter<Pg>;
 
 /// The servers of a database as they were found, with one session on each.
@@ -120,7 +119,6 @@ pub struct ConnectedServers {
     silent: Vec<String>,
     /// Which database it is.
     place: DatabaseLocation,
-    /// Who logged in.
     login: Login,
     /// Where a trial makes its copy instead of the primary, and who logs in there.
     trial_server: Option<(Instance, Login)>,

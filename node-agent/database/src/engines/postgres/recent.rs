@@ -8,7 +8,7 @@ use crate::{Answer, shared::recent::RecentSessions};
 use tokio::time::{Instant, timeout};
 
 impl RecentSessions {
-    /// A session that may work the ledger: the kept one if it still answers, or else a new one, which is kept in its place.
+    /// A session for the fencing table: the cached one if it still answers, or else a new one, which replaces it.
     pub(super) async fn server(&self, instance: &Instance, login: &Login) -> Answer<ServerSession> {
         if let Some((session, standby)) = self.again(instance, FENCING_DATABASE, login).await {
             return Ok(ServerSession {
@@ -20,7 +20,7 @@ impl RecentSessions {
         }
         let began = Instant::now();
         let server = ServerSession::open(instance, login, Purpose::FencingTable).await?;
-        // Any other database would hide a ledger that is made meanwhile.
+        // A session in any other database would not see a fencing database that is created meanwhile.
         if server.has_fencing_table {
             self.keep(
                 (&server.session.instance, FENCING_DATABASE),

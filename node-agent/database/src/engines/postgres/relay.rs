@@ -301,7 +301,8 @@ mod tests {
         }
     }
 
-    /// Most clients go on without encryption where there is none; who does not is no proof of a bad night.
+    /// Most clients go on without encryption if none is offered; one that does not is no sign that the
+    /// upgrade would fail.
     #[tokio::test]
     async fn a_tool_that_insists_on_encryption_is_noted() {
         for insists in [false, true] {

@@ -103,7 +103,6 @@ pub(super) async fn properties(target: &PostgresSession) -> Answer<(BTreeMap<Str
 /// What a copy is made from: a dump, and what a dump does not hold.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Source<'a> {
-    /// The dump.
     pub dump: &'a Path,
     /// What the database was made with.
     pub make: &'a BTreeMap<String, String>,

@@ -1,9 +1,9 @@
 //! Backup sets that the site's own backup tool keeps: `COMMAND… save NAME` notes a restore point, `COMMAND… open POINT` starts a
 //! second server as of it. People find the contract in `docs/how-to/backups.md`.
 //!
-//! The program never touches the live server's data. The one database is dumped from the second server, restored beside the live
-//! one and compared, so other databases and the ledger stay as they are. Nor is the program believed: a role that exists only
-//! while `save` runs shows whether the second server is of that moment.
+//! The program never changes the live server's data. The one database is dumped from the second server, restored beside the
+//! live one and compared, so other databases and the fencing table stay as they are. Nor is the program trusted: a role that
+//! exists only while `save` runs shows whether the second server is of that moment.
 
 use super::{
     ConnectedServers, Postgres,

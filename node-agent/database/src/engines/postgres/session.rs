@@ -31,8 +31,8 @@ use tokio_postgres::{
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-/// How long an act on the ledger may stand still: an executor that froze inside one holds the lock, and the server ends
-/// its session after this, so that the next executor can act and the frozen one, thawed, finds nothing done.
+/// How long a transaction on the fencing table may be idle. A frozen executor holds the lock until the server ends its
+/// session after this time. Then the next executor can act, and the frozen one wakes up to find nothing done.
 const IDLE_ACT_LIMIT: Duration = Duration::from_secs(8);
 /// How much longer than the server's own limit an answer may take to arrive.
 const ANSWER_SLACK: Duration = Duration::from_secs(5);
@@ -108,9 +108,7 @@ pub struct PostgresSession {
     unsettled: AtomicUsize,
     /// Whether a transaction was begun and not ended.
     begun: AtomicBool,
-    /// The server's major version.
     pub version: u32,
-    /// The server.
     pub instance: Instance,
 }
 
@@ -206,7 +204,6 @@ impl PostgresSession {
         })
     }
 
-    /// Whether this connection uses TLS.
     pub fn is_encrypted(&self) -> bool {
         self.connection.is_encrypted
     }

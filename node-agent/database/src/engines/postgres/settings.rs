@@ -19,7 +19,7 @@ const SETTINGS: &str = "
     from pg_db_role_setting s join pg_roles r on r.oid = s.setrole, unnest(s.setconfig) line
     where s.setdatabase = 0 or s.setdatabase = (select oid from pg_database where datname = $1)";
 
-/// Whom a session acts as is the door's to say.
+/// The lockout decides which role a session acts as.
 const NOT_OURS: [&str; 2] = ["role", "session_authorization"];
 
 /// Settings whose stored value is a list of names.
@@ -44,7 +44,6 @@ impl Own {
     }
 }
 
-/// Settings of the application's login.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LoginSettings {
     /// Whose they are; empty: nobody has any.
@@ -155,7 +154,7 @@ fn chosen(
     }
 }
 
-/// The minted login acts as the owner, so `$user` in its search path would be another schema than the application's.
+/// The temporary login acts as the owner, so `$user` in its search path would not be the application's schema.
 fn as_seen_by(login: &str, owner: &str, usual_path: &str, mut own: Own) -> Own {
     if login == owner || own.get("role").is_some() {
         return own;

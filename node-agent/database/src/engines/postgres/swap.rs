@@ -1,5 +1,5 @@
-//! Letting a restored set take the live database's place: names are swapped in one transaction with the ledger. The failed
-//! database is closed to everybody.
+//! Replacing the live database with a restored backup: the names are swapped in one transaction with the fencing table.
+//! The failed database is closed to everybody.
 
 use super::{
     ConnectedServers, Postgres,
@@ -231,7 +231,7 @@ impl Postgres {
         }
     }
 
-    /// The names change hands in one transaction, in which the ledger goes on with the restored database.
+    /// Swaps the names in one transaction, which also moves the fencing rows to the restored database.
     async fn exchange(&self, work: &Work, set: &str, found: &ConnectedServers, beside: &str) -> Answer<()> {
         let other =
             ServerSession::open(&found.primary.instance, &found.login, Purpose::FencingTable).await?.session;

@@ -1,5 +1,5 @@
-//! What the door of a PostgreSQL database took and must give back, as the text that is journalled, replicated, kept in the
-//! ledger and read back. Pure.
+//! What the lockout of a PostgreSQL database revoked and must restore, as the text that is journalled, replicated, stored
+//! in the fencing table and read back. Pure.
 
 use super::{connect::grantee, sql};
 use crate::{
@@ -60,7 +60,7 @@ impl From<ConnectGrant> for Written {
     }
 }
 
-/// Everything a shut door keeps. One text for one value: sorted, no spaces.
+/// Everything that a lockout has revoked. Equal values have equal texts: sorted, no spaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Taken {
@@ -73,13 +73,14 @@ pub struct Taken {
     /// Whether the database was a template, if it was made one: a template cannot be dropped, not even by its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<bool>,
-    /// In place of all the others, where they are too long for the log: their digest. The ledger has them.
+    /// Replaces all other fields if they are too long for the log: their digest. The fencing table has them in full.
     #[serde(rename = "in_ledger", default, skip_serializing_if = "Option::is_none")]
     pub in_fencing_table: Option<String>,
-    /// Only in the ledger: what was given while the door was shut, by the upgrade's tool for instance, and taken again.
+    /// Only in the fencing table: what was granted during the lockout, for instance by the upgrade tool,
+    /// and revoked again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub since: BTreeSet<ConnectGrant>,
-    /// Only in the ledger: who got a privilege to connect for as long as the door is shut.
+    /// Only in the fencing table: who was granted the privilege to connect for the duration of the lockout.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lent: BTreeSet<String>,
 }
@@ -95,14 +96,14 @@ impl Taken {
         })
     }
 
-    /// All of it, for the ledger.
+    /// All of it, for the fencing table.
     pub fn to_text(&self) -> Answer<String> {
         serde_json::to_string(self).map_err(|error| {
             DatabaseCode::CapturedTooLarge.refuse(format!("the revoked privileges cannot be saved: {error}"))
         })
     }
 
-    /// What was there before the door was shut, for the log: never longer than that takes, however many roles there are.
+    /// The state before the lockout, for the log: within its size limit, however many roles there are.
     pub fn to_log(&self) -> Answer<String> {
         let before = Self { since: BTreeSet::new(), lent: BTreeSet::new(), ..self.clone() };
         let text = before.to_text()?;
@@ -185,14 +186,14 @@ fn digest(text: &str) -> String {
     blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// What the group's shut door keeps now; none while it is open.
+/// What the group's lockout has revoked; none while the database is unlocked.
 pub fn kept(work: &Work, rows: &FencingRows) -> Answer<Option<Taken>> {
     let locked_out = rows.lockout(&work.cluster).filter(|lockout| lockout.state != LockoutState::Open);
     locked_out.map(|lockout| Taken::parse(&lockout.captured)).transpose()
 }
 
-/// What is to be given back: what the ledger says is taken, of which the step's captured value must be a part. When
-/// nothing is taken, because the door was never shut or an earlier act opened it, the captured value itself.
+/// What to restore: what the fencing table lists as revoked, which must include the step's captured value. If it lists
+/// nothing, because there was no lockout or it was lifted already, the captured value itself.
 pub fn wanted(work: &Work, rows: &FencingRows) -> Answer<Taken> {
     let captured = Taken::parse(work.captured.as_deref().unwrap_or_default())?;
     let Some(lockout) = rows.lockout(&work.cluster) else { return Ok(captured) };
@@ -202,7 +203,8 @@ pub fn wanted(work: &Work, rows: &FencingRows) -> Answer<Taken> {
         return Ok(if captured.is_digest_of(&taken)? { taken } else { captured });
     }
     if taken.connect.is_some() && taken.logins.is_none() {
-        // An older build looked, and this one acted: logins that were on then are on when the door is open.
+        // An older build captured the value, and this one acted: logins that were enabled then are enabled
+        // after the unlock.
         taken.logins.clone_from(&captured.logins);
     }
     match taken.lacks(&captured).first() {

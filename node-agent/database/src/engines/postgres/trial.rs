@@ -131,7 +131,7 @@ impl Postgres {
         Ok(settings.told())
     }
 
-    /// Every instance may be the one that takes writes on that night.
+    /// Any instance may be the primary during the upgrade.
     async fn enter(&self, found: &ConnectedServers, login: &Login) -> Answer<String> {
         let (mut path, mut but) = (String::new(), String::new());
         for server in std::iter::once(&found.primary).chain(&found.standbys) {

@@ -56,7 +56,7 @@ const ROLES: &str = "
 const MEMBERS: &str =
     "select distinct pg_get_userbyid(roleid)::text, pg_get_userbyid(member)::text from pg_auth_members";
 
-/// Says whose fault it is: none that the night would meet.
+/// Attributes the fault to the trial server: the upgrade would not meet it.
 pub(super) fn of_trial_server(refusal: Refusal) -> Refusal {
     DatabaseCode::TrialServer.refuse(format!("trial_server: {}", refusal.text))
 }
@@ -70,7 +70,7 @@ impl Postgres {
         Ok(Some((instance, login_of(&server.admin, &self.means).await.map_err(of_trial_server)?)))
     }
 
-    /// Refuses a trial server on which the copy would harm production, or fail where the night would not.
+    /// Refuses a trial server on which the copy would harm production, or fail where the upgrade would not.
     pub(super) async fn fits(&self, found: &ConnectedServers, there: &PostgresSession) -> Answer<()> {
         let live = self.inspector(found).await?;
         match unfit(&live, there).await.map_err(of_trial_server)? {
@@ -87,7 +87,8 @@ pub(super) async fn open((instance, login): &(Instance, Login), purpose: Purpose
     Ok(ServerSession::open(instance, login, purpose).await.map_err(of_trial_server)?.session)
 }
 
-/// Says so if the session that a trial has held `there` from its start is gone. What failed meanwhile is no fault of the night's.
+/// Reports if the session that a trial has held `there` from its start is gone. What failed meanwhile says
+/// nothing about the upgrade.
 pub(super) async fn lost(there: Option<&PostgresSession>) -> Option<Refusal> {
     let there = there?;
     let asked = tokio::time::timeout(CONNECT_LIMIT, there.run("select")).await;

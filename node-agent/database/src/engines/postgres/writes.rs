@@ -213,7 +213,8 @@ impl Writes for Postgres {
         Ok(Held::read(found, &target, content.to_owned()).await?.text())
     }
 
-    /// Who may enter is the door's business by now. A set that an earlier build put back has no other proof.
+    /// Access is left out, as the lockout has changed it. A backup that an earlier build restored has no
+    /// other verification.
     async fn holds(
         &self,
         found: &ConnectedServers,
@@ -237,7 +238,7 @@ impl Writes for Postgres {
     async fn written(&self, work: &Work, found: &ConnectedServers, held: Option<&str>) -> Answer<Written> {
         let held = match held.and_then(Held::parse) {
             Some(held) => held,
-            // Its holder was never let in, or by an earlier build.
+            // The migration was never admitted, or was admitted by an earlier build.
             None if self.is_as_backed_up(work, found).await? => return Ok(Written::Nothing(SINCE_BACKUP)),
             None => Held { content: self.proven_content(work).await, ..Held::default() },
         };

@@ -12,7 +12,6 @@ const BUSY_LIMIT: Duration = Duration::from_secs(5);
 /// process would never let go, in the middle of an outage.
 const SETTLE_LIMIT: Duration = Duration::from_millis(500);
 
-/// How many differences are told.
 const TOLD: usize = 5;
 
 /// A file's schema, settings and rows, comparable.
@@ -187,7 +186,6 @@ impl Content {
         blake3::hash(format!("{self:?}").as_bytes()).to_hex()[..32].to_owned()
     }
 
-    /// What was compared, for people.
     pub fn told(&self) -> String {
         let rows: u64 = self.tables.values().map(|(count, _)| count).sum();
         format!("{} lines of schema, {} tables, {rows} rows", self.schema.len(), self.tables.len())

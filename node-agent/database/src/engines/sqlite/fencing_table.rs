@@ -1,4 +1,4 @@
-//! The grant ledger beside SQLite databases: `ledger.db` in their directory, one immediate transaction an act.
+//! The fencing table of SQLite databases: `ledger.db` in their directory, with one immediate transaction per operation.
 
 use super::place::DatabaseDir;
 use crate::{
@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, time::Duration};
 /// How long an act waits for another one: longer than any but one that is frozen, and then a person must look.
 const BUSY_LIMIT: Duration = Duration::from_secs(5);
 
-/// The ledger's tables. Nothing here is ever altered after release; a new shape gets new names.
+/// The fencing tables. They are never altered after release; a new layout gets new names.
 const TABLES: &str = "
 create table if not exists target_1 (stem text primary key, inode text not null, directory text not null) strict;
 create table if not exists grant_1 (
@@ -40,7 +40,7 @@ create table if not exists audit_1 (
     member text not null, act text not null, detail text not null) strict;
 ";
 
-/// What the ledger holds, without a lock; nothing when there is none.
+/// The rows of the fencing table, read without a lock; empty if there is none.
 pub fn look(place: &DatabaseDir) -> Answer<FencingRows> {
     if !place.fencing_file().exists() {
         return Ok(FencingRows::default());
@@ -53,7 +53,7 @@ pub fn look(place: &DatabaseDir) -> Answer<FencingRows> {
     rows(&connection, place)
 }
 
-/// The detail of the newest audit row of this `act` and rollout. The ledger must exist.
+/// The detail of the newest audit row of this `act` and rollout. The fencing table must exist.
 pub fn last_audited(place: &DatabaseDir, work: &Work, act: &str) -> Answer<Option<String>> {
     let newest = "select (select detail from audit_1 where stem = ?1 and grp = ?2 and rollout = ?3 and act = ?4 order by id desc)";
     open(place, OpenFlags::empty())?
@@ -71,7 +71,7 @@ fn made(connection: &Connection) -> Answer<bool> {
         .map_err(|e| unusable("read", &e))
 }
 
-/// Commits what `act` does with the ledger locked, or nothing when it refuses.
+/// Commits what `act` does with the fencing table locked, or nothing if it refuses.
 pub fn act<T>(place: &DatabaseDir, act: impl FnOnce(&FencedWrite<'_>) -> Answer<T>) -> Answer<T> {
     let mut connection = open(place, OpenFlags::SQLITE_OPEN_CREATE)?;
     let transaction = connection
@@ -91,16 +91,15 @@ pub fn act<T>(place: &DatabaseDir, act: impl FnOnce(&FencedWrite<'_>) -> Answer<
     Ok(done)
 }
 
-/// An act that has the ledger to itself until it ends.
+/// An operation with exclusive access to the fencing table.
 pub struct FencedWrite<'t> {
     transaction: &'t Transaction<'t>,
     place: &'t DatabaseDir,
-    /// What the ledger held when the lock was got.
+    /// The rows of the fencing table when the lock was acquired.
     pub rows: FencingRows,
 }
 
 impl FencedWrite<'_> {
-    /// Writes a grant's row.
     pub fn put_grant(&self, row: &GrantRow) -> Answer<()> {
         self.write(
             "insert into grant_1 (stem, grp, generation, idx, rollout, member, state, file)
@@ -119,7 +118,6 @@ impl FencedWrite<'_> {
         )
     }
 
-    /// Writes the group's door.
     pub fn put_lockout(&self, row: &LockoutRow) -> Answer<()> {
         self.write(
             "insert into door_1 (stem, grp, generation, idx, state, captured, live)
@@ -207,12 +205,12 @@ fn open(place: &DatabaseDir, more: OpenFlags) -> Answer<Connection> {
     let connection =
         Connection::open_with_flags(place.fencing_file(), flags).map_err(|e| unusable("open", &e))?;
     connection.busy_timeout(BUSY_LIMIT).map_err(|e| unusable("open", &e))?;
-    // A lost ledger row could let a second holder in: every commit reaches the disk.
+    // A lost row could admit a second migration: every commit reaches the disk.
     connection.pragma_update(None, "synchronous", "extra").map_err(|e| unusable("open", &e))?;
     Ok(connection)
 }
 
-/// Refuses when the ledger was made in another directory: one of both is a copy.
+/// Refuses if the fencing table was created in another directory: one of the two is a copy.
 fn same_place(connection: &Connection, place: &DatabaseDir) -> Answer<()> {
     let now = place.inode()?.to_string();
     let known =

@@ -1,4 +1,4 @@
-//! Letting a holder in by a file of its own, and closing its grant.
+//! Admitting a migration to a file of its own, and closing its attempt.
 
 use super::{
     Sqlite, content,

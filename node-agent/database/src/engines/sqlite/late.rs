@@ -1,4 +1,4 @@
-//! Counting what a thawed holder wrote into a fenced file: diverted, never refused, and never silent.
+//! Counting what a migration wrote into a fenced file after a freeze: diverted, never refused, and always reported.
 
 use super::place::{unfit, with_suffix};
 use crate::{Answer, DatabaseCode};

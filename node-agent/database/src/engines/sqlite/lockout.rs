@@ -1,4 +1,4 @@
-//! Shutting and opening a `path-per-epoch` door: the link members open is taken away and given back.
+//! Lockout and unlock by `path-per-epoch`: the link that members open is removed and put back.
 
 use super::{Sqlite, content::Content, fencing_table};
 use crate::{
@@ -10,8 +10,8 @@ use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
 use serde::{Deserialize, Serialize};
 
-/// What is captured: that the link was there. Which file it shall name is in the ledger, since every grant changes
-/// that; so the value read back equals the captured one also after an upgrade.
+/// What is captured: that the link existed. Its target is in the fencing table, since every attempt changes it; so the
+/// value read back equals the captured one even after an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CapturedLink {
@@ -58,7 +58,7 @@ impl Sqlite {
         self.prove_quiet(&self.place.file(&live), DatabaseCode::SessionsRemain).await.map(drop)
     }
 
-    /// First the ledger says which file the link named, then the link goes.
+    /// The fencing table records the link's target before the link is removed.
     fn note_shutting(&self, work: &Work) -> Answer<String> {
         fencing_table::act(&self.place, |act| {
             act.rows.may_lock_out(&work.cluster, work.token)?;
@@ -75,8 +75,8 @@ impl Sqlite {
         })
     }
 
-    /// The link goes while the ledger is locked: an executor that froze in between and thaws later finds another
-    /// token or state here, and does nothing.
+    /// The link is removed while the fencing table is locked: an executor that froze in between and wakes up later
+    /// finds another token or state here, and does nothing.
     fn take_link(&self, work: &Work) -> Answer<()> {
         fencing_table::act(&self.place, |act| {
             let row = act.rows.lockout(&work.cluster).filter(|row| row.token == work.token);
@@ -143,8 +143,8 @@ impl Sqlite {
             }
             match (this.place.linked()?, standing) {
                 (Some(_), ActStatus::Again) => Ok(Precheck::AlreadyDone(this.open_proof(work, &rows)?)),
-                // Undo of a shutting that never began. An open door is not enough, as a late act may still shut it: the
-                // ledger is shown this token, so that the late one is refused.
+                // Undo of a lockout that never began. Finding the database unlocked is not enough, as a late operation
+                // may still lock it. This token is written to the fencing table, so that the late operation is refused.
                 (Some(_), ActStatus::New) => Ok(Precheck::Ready { captured: String::new() }),
                 (None, _) => Ok(Precheck::Mismatch {
                     expected: match standing {
@@ -231,7 +231,7 @@ impl Sqlite {
     }
 }
 
-/// Whether the group keeps the door shut now.
+/// Whether the group has a lockout now.
 fn keeps_lockout(work: &Work, rows: &FencingRows) -> bool {
     rows.lockout(&work.cluster).is_some_and(|lockout| lockout.state != LockoutState::Open)
 }

@@ -1,4 +1,4 @@
-//! SQLite 3 in one directory of one host: door `path-per-epoch`, ledger beside the files.
+//! SQLite 3 in one directory of one host: lockout method `path-per-epoch`, fencing table beside the files.
 //!
 //! SQLite has no logins, so nobody can be refused; but whoever holds an earlier file writes where nobody reads. Such
 //! writes are *diverted*, and counted. Sessions are the processes of this host that have the file open.
@@ -42,16 +42,14 @@ use std::{
 
 /// How many looks in a row must show nobody.
 const SAMPLES: u32 = 4;
-/// Time between two looks.
 const SAMPLE_GAP: Duration = Duration::from_millis(100);
 /// How many looks are taken before somebody who has the file open counts as staying: other agents of ours read facts
 /// for some milliseconds at a time.
 const LOOKS: u32 = 30;
 
-/// What stands in the place of a verifier: this door needs no credential.
+/// Stands in for a verifier: this lockout method needs no credential.
 const NO_VERIFIER: &str = "path-per-epoch";
 
-/// One SQLite database.
 #[derive(Clone)]
 pub struct Sqlite {
     name: DatabaseName,
@@ -60,14 +58,13 @@ pub struct Sqlite {
 }
 
 impl Sqlite {
-    /// An adapter for the database called `name` in the cluster file.
     pub fn new(name: DatabaseName, spec: DatabaseSpec, _means: &Means) -> Self {
         let directory = PathBuf::from(spec.instances.first().map(String::as_str).unwrap_or_default());
         let place = DatabaseDir { directory, stem: spec.name.clone() };
         Self { name, spec, place }
     }
 
-    /// Commits that thawed holders made into fenced files, by file. Say `diverted`, not `refused`.
+    /// Commits that migrations made into fenced files after a freeze, by file. Say `diverted`, not `refused`.
     pub fn late_writes(&self) -> Result<BTreeMap<String, u64>, Failure> {
         Ok(self.diverted()?)
     }
@@ -92,8 +89,8 @@ impl Sqlite {
         Ok(told.concat())
     }
 
-    /// The live file: what the link says, or while there is none what the ledger says of any group that keeps the
-    /// door shut.
+    /// The live file: the link's target or, while there is no link, the file in the lockout row of any
+    /// group that has a lockout.
     fn live(&self, rows: &FencingRows) -> Answer<String> {
         if let Some(linked) = self.place.linked()? {
             return Ok(linked);

@@ -1,6 +1,6 @@
 //! Sessions of a SQLite file: the processes of this host that have it open.
 //!
-//! Knows nothing of other hosts; a directory shared by a network file system needs another door.
+//! Knows nothing of other hosts; a directory on a network file system needs another lockout method.
 
 use super::place::{BESIDE, unfit, with_suffix};
 use crate::Answer;

@@ -1,4 +1,4 @@
-//! Where a `path-per-epoch` database lives: one directory, a link `current` to the live file, and our ledger.
+//! Where a `path-per-epoch` database lives: one directory, a link `current` to the live file, and the fencing table.
 //!
 //! Members open `DIRECTORY/current` and nothing else. The live file is `STEM.db` at first, and `STEM-G-I.db` after the
 //! grant with token (G, I). Files that were live are kept as `….fenced`.
@@ -18,10 +18,8 @@ pub const BESIDE: [&str; 3] = ["-wal", "-shm", "-journal"];
 /// The name members open.
 const LINK: &str = "current";
 
-/// The directory of one database.
 #[derive(Debug, Clone)]
 pub struct DatabaseDir {
-    /// Where everything is.
     pub directory: PathBuf,
     /// First part of every file's name.
     pub stem: String,
@@ -33,12 +31,11 @@ impl DatabaseDir {
         self.directory.join(LINK)
     }
 
-    /// The ledger's own database.
+    /// The database file that holds the fencing table.
     pub fn fencing_file(&self) -> PathBuf {
         self.directory.join("ledger.db")
     }
 
-    /// A file of this directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
@@ -48,7 +45,7 @@ impl DatabaseDir {
         format!("{}-{}-{}.db", self.stem, token.generation.0, token.index.0)
     }
 
-    /// Name of the file that replaces a granted one whose holder could not be proven out.
+    /// Name of the file that replaces an attempt's file if the migration may still have that open.
     pub fn after(&self, token: Token) -> String {
         format!("{}-{}-{}.after.db", self.stem, token.generation.0, token.index.0)
     }
@@ -132,7 +129,7 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The refusal for a file of the door that cannot be worked.
+/// The refusal for a failed operation on one of the lockout's files.
 pub fn unfit(act: &str, path: &Path, error: &io::Error) -> Refusal {
     DatabaseCode::LockoutFiles.refuse(format!("cannot {act} {}: {error}", path.display()))
 }

@@ -1,5 +1,5 @@
-//! The restore of a rollout: the set's file is placed beside, proven to hold what the set holds, and becomes the live
-//! one while the door is shut. The failed file is kept as `….fenced`, like every file that was live.
+//! The restore of a rollout: the backup's file is placed beside the live one, verified against the backup, and becomes
+//! the live one during the lockout. The failed file is kept as `….fenced`, like every file that was live.
 
 use super::{
     Sqlite,
@@ -27,7 +27,8 @@ impl Sqlite {
         })
     }
 
-    /// The proof that the set is live, with what its schema reads; none if the ledger does not say that it was restored.
+    /// The evidence that the backup is live, with its schema's version; none unless the fencing table
+    /// records the restore.
     async fn restored(&self, work: &Work, directory: PathBuf) -> Answer<Option<Done>> {
         let proof = self.on_files(work, move |this, work| {
             let set = this.proven_set(work, &directory)?;
@@ -134,8 +135,8 @@ impl Sqlite {
         }
     }
 
-    /// What a restore would give up since the door was reopened: nothing when the content is the same, else it cannot
-    /// be counted, because SQLite keeps no counter of written rows.
+    /// What a restore would lose of the writes since the unlock: nothing if the content is the same. Otherwise it
+    /// cannot be counted, because SQLite keeps no counter of written rows.
     pub(super) fn loss(&self, work: &Work, live: &std::path::Path) -> Answer<Option<(String, String)>> {
         let Some(before) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else { return Ok(None) };
         let same = Content::read(live)?.counter() == *before;

@@ -37,7 +37,6 @@ fn password(spec: &DatabaseSpec) -> Vec<String> {
     ]
 }
 
-/// Who is in.
 pub fn sessions(spec: &DatabaseSpec) -> Vec<String> {
     let mut lines = password(spec);
     lines.push(ask(
@@ -115,7 +114,7 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
     lines
 }
 
-/// Takes the way in of a grant's holder away.
+/// Revokes the migration's access.
 pub fn lock_out_migration(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
     let mut lines = password(spec);
     let logins: Vec<_> = if spec.access.migration_accounts.is_empty() {

@@ -1,5 +1,5 @@
-//! What a rollout will need of the server, tried by harmless real acts: the night is too late to learn that the administrator may
-//! not make logins.
+//! Tries what a rollout needs of the server, by real but harmless operations. The upgrade is too late to learn that the
+//! administrator may not create logins.
 
 use super::{
     Found, MsSql, SqlServer, neighbours, restore::drop_ours, session::SqlServerSession, snapshot, sql,

@@ -41,7 +41,6 @@ const NOTHING_TO_COMPARE: u32 = 8184;
 
 #[async_trait]
 impl Catalog for MsSql {
-    /// Reads what the session's database is made of.
     async fn description(session: &SqlServerSession) -> Answer<Description> {
         Ok(Description::new(BTreeMap::from([
             ("object", sorted(session, OBJECTS).await?),

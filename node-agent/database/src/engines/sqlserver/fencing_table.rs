@@ -1,5 +1,5 @@
-//! The ledger in SQL Server: who freezes in a transaction that changed a login would keep everybody from logging in, so logins
-//! change by themselves.
+//! The fencing table in SQL Server. An agent that froze in a transaction that changed a login would keep everybody from
+//! logging in, so login changes commit by themselves.
 //!
 //! The server never ends an idle session, so whoever wants the lock ends the one that stands still with it: who froze has no
 //! connection to go on with.

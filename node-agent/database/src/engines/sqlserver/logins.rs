@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use lockkeeper_core::cluster::DatabaseSpec;
 use std::collections::BTreeSet;
 
-/// What the holder is in the database, unless the cluster file names another role.
+/// The migration's role in the database, unless the cluster file names another.
 const OWNER: &str = "db_owner";
 
 /// Schemas that the user owns, because its tool made them.
@@ -79,7 +79,7 @@ impl Logins for MsSql {
         sql::on(account)
     }
 
-    /// Whoever is `db_owner` of a database that the server trusts could act as its owner, who must not be able to open the door.
+    /// A `db_owner` of a database that the server trusts could act as its owner, who must not be able to lift the lockout.
     async fn harmless_owner(session: &SqlServerSession, spec: &DatabaseSpec) -> Answer<()> {
         if super::sysadmin::is_accepted(spec) {
             return Ok(());

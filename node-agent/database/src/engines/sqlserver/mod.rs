@@ -1,5 +1,5 @@
-//! SQL Server 2012 and later: door `login`, an advisory grant ledger in a database of its own, backup and restore beside by the
-//! server itself. **Not proven on a real server**: docs/internals/decisions/0020-sqlserver.md.
+//! SQL Server 2012 and later: lockout method `login`, an advisory fencing table in a database of its own, backup and restore
+//! beside by the server itself. **Not verified on a real server**: docs/internals/decisions/0020-sqlserver.md.
 //!
 //! Every act keeps one connection and one lock of the server, and writes what it is about to do first. In the target the
 //! administrator makes and drops the user of a grant; every other change there belongs to that user.
@@ -47,10 +47,8 @@ use lockkeeper_core::cluster::DatabaseSpec;
 #[derive(Default)]
 pub struct MsSql;
 
-/// One database of SQL Server.
 pub type SqlServer = LoginAdapter<MsSql>;
 
-/// The server as it was found.
 type Found = advisory::ConnectedServer<MsSql>;
 
 impl Dialect for MsSql {

@@ -32,9 +32,9 @@ const EDGES: &str = "
     union all select N'd' + convert(nvarchar(10), member_principal_id), N'd' + convert(nvarchar(10), role_principal_id)
         from {database}.sys.database_role_members";
 
-/// What each of them gives: entering, writing, and opening the door. Users enter; `guest` (2) only if it was let in. Fixed roles
-/// write, but for three; so does whoever owns a schema, and every right that is not one to look.
-/// The right to create databases, which other applications' logins often have, is no way into this one.
+/// What each of them allows: connecting, writing, and lifting the lockout. Users can connect; `guest` (2) only if it was
+/// enabled. All but three fixed roles can write; so can the owner of a schema, and whoever has a right that is not read-only.
+/// The right to create databases, which other applications' logins often have, gives no access to this one.
 const RIGHTS: &str = "
     select N's' + convert(nvarchar(10), r.principal_id), N'1', v.writes, v.opens
         from sys.server_principals r join (values
@@ -70,7 +70,6 @@ const TRUSTED: &str = "
 /// What everybody has: `public` of the server and of the database, and `guest`.
 const EVERYBODY: [&str; 3] = ["s2", "d0", "d2"];
 
-/// What somebody may do in the database.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Rights {
     enter: bool,
@@ -123,7 +122,7 @@ pub async fn enabled(session: &SqlServerSession) -> Answer<BTreeSet<String>> {
     Ok(logins.into_iter().filter(|[_, _, locked]| locked == "0").map(|[name, _, _]| name).collect())
 }
 
-/// The owner whose rights a `db_owner` could take, if it could open the door by them; an owner that is no login counts.
+/// The owner whose rights a `db_owner` could assume, if they could lift the lockout; an owner that is no login counts.
 pub async fn mighty_owner(
     session: &SqlServerSession,
     database: &str,

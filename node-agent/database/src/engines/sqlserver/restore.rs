@@ -45,7 +45,7 @@ pub(super) async fn properties(session: &SqlServerSession, database: &str) -> An
     for (is, option) in [
         (trusted, "trustworthy on"),
         (chained, "db_chaining on"),
-        // It waits for every session in the database, and the door is shut.
+        // It waits for every session in the database, which is locked.
         (broker, "enable_broker with rollback immediate"),
         (statistics, "auto_update_statistics_async on"),
     ] {

@@ -21,7 +21,6 @@ use tiberius::{
     error::{Error, TokenError},
 };
 
-/// One logged-in connection.
 pub type SqlServerSession = session::AdvisorySession<MsSql>;
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! A database snapshot as the backup set: made at once, and the way back rewrites only the pages that were changed.
+//! A database snapshot as the backup: it is made at once, and a restore rewrites only the changed pages.
 //!
 //! What the server cannot revert, or would lose by it, is refused beforehand:
 //! <https://learn.microsoft.com/sql/relational-databases/databases/revert-a-database-to-a-database-snapshot>.

@@ -154,9 +154,9 @@ fn failed(live: &str) -> String {
     live.chars().take_while(fits).collect::<String>() + MARK
 }
 
-/// Gives a database another name. It must have no session, and ours that read it may not be gone yet; the door is shut, so nobody
-/// can take the only place, unless the server itself does for its statistics. It is left with that one place, and without its broker:
-/// two databases with the same one cannot both have it.
+/// Renames a database. It must have no session, and ours that read it may not be gone yet. During the lockout nobody can take
+/// the single-user slot, except the server itself for its statistics. The database is left in single-user mode, and without
+/// its broker: of two databases with the same broker, only one can have it enabled.
 fn renamed(from: &str, to: &str) -> String {
     let to = sql::name(to);
     let options =

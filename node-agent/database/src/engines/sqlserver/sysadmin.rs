@@ -4,7 +4,6 @@ use super::{principals, session::SqlServerSession};
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::cluster::DatabaseSpec;
 
-/// Whether the cluster file consents.
 pub fn is_accepted(spec: &DatabaseSpec) -> bool {
     !spec.access.accept_sysadmin.is_empty()
 }

@@ -1,4 +1,4 @@
-//! The ledger's tables, and how a row is written. Nothing here is ever altered after release; a new shape gets new names.
+//! The fencing tables, and how a row is written. They are never altered after release; a new layout gets new names.
 
 /// Whether the tables are there; the last one made tells for all.
 pub const MADE: &str =

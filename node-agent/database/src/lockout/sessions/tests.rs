@@ -1,4 +1,4 @@
-//! How sessions are judged.
+//! How sessions are classified.
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Locks of other migration tools: told from what an engine showed, one tool a file. Pure; how an engine is asked stands
 //! in its own folder.
 //!
-//! A holder is *alive* only when its session was seen, *dead* only when no session that could be it is there, and
-//! *unknown* otherwise: who runs the SQL of a lock that is called dead relies on that.
+//! A lock's owner is *alive* only if its session was seen, *dead* only if no session could be its own, and *unknown*
+//! otherwise. Whoever runs the SQL that clears a dead lock relies on that.
 
 mod advisory;
 mod alfresco;
@@ -54,7 +54,6 @@ pub struct ForeignSession {
     pub address: String,
     /// The client's port, where it is known.
     pub port: Option<u16>,
-    /// Login.
     pub login: String,
     /// What it calls itself.
     pub program: String,
@@ -66,30 +65,24 @@ pub struct ForeignSession {
     pub alters: bool,
 }
 
-/// The key of an advisory lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AdvisoryLockKey {
-    /// One number.
     One(i64),
-    /// Two numbers.
     Two(i32, i32),
 }
 
 /// An advisory lock that is held.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advisory {
-    /// Its key.
     pub key: AdvisoryLockKey,
     /// Who holds it; none: a prepared transaction.
     pub session: Option<ForeignSession>,
-    /// How many wait for it.
     pub waiting: usize,
 }
 
 /// What else is known of the database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Around {
-    /// Its name.
     pub database: String,
     /// Everybody's sessions but ours.
     pub sessions: Vec<ForeignSession>,
@@ -192,8 +185,8 @@ impl ForeignSession {
     }
 }
 
-/// Whether the holder of a lock of a table lives: `named` are the sessions its text points to, `could` those that could
-/// be it at all.
+/// Whether the owner of a lock in a table is alive: `named` are the sessions its text points to, `could`
+/// all that could be the owner.
 fn life<'a>(
     around: &'a Around,
     table: &ToolTable,
@@ -230,7 +223,7 @@ fn writers(around: &Around) -> Vec<&ForeignSession> {
     around.sessions.iter().filter(|s| s.writes).collect()
 }
 
-/// What to do about a lock whose holder is not proven gone: wait for it or stop it, and look again.
+/// What to do about a lock whose owner may still exist: wait for it or stop it, and check again.
 fn not_dead(around: &Around, life: Life, sessions: &[&ForeignSession]) -> (String, Vec<String>) {
     let sessions = &sessions[..sessions.len().min(NAMED)];
     let (first, force) = match life {

@@ -72,14 +72,14 @@ fn a_locks_owner_is_dead_only_when_nobody_could_be_it() {
         assert_eq!(lock.life, life, "{} {around:?}", table.name);
         assert!(lock.blocks());
         assert_eq!(lock.is_left(), life == Life::Dead);
-        // What undoes a lock is offered when its holder is proven gone, and only then.
+        // The SQL that clears a lock is offered only when its owner is known to be gone.
         let undoes =
             lock.sql.iter().any(|sql| ["UPDATE", "DROP", "DELETE"].iter().any(|word| sql.starts_with(word)));
         assert_eq!(undoes, life == Life::Dead, "{:?}", lock.sql);
     }
 }
 
-/// Liquibase writes its host's local time. A session of the same host that began later is no proof that the holder lives.
+/// Liquibase writes its host's local time. A later session from the same host does not show that the owner is alive.
 #[test]
 fn who_came_after_the_lock_is_not_called_its_owner() {
     let later = session("1", "10.0.0.5", "2026-11-28T18:20:00Z");

@@ -36,7 +36,6 @@ impl ClientTls {
         Ok(self.0.get_or_init(|| made).1.clone())
     }
 
-    /// Whether a client may ask for TLS.
     pub fn is_offered(&self) -> bool {
         self.0.get().is_some()
     }

@@ -1,4 +1,4 @@
-//! Named locks across a cluster. GET_LOCK covers one node, so its holder then looks at all others: of two agents that lock on
+//! Named locks across a cluster. GET_LOCK covers one node, so its owner then checks all others: of two agents that lock on
 //! different nodes, at least one sees the other.
 
 use super::sync::synchronize;
@@ -26,7 +26,7 @@ pub async fn free_elsewhere(session: &MariadbSession, name: &str, seconds: u32) 
     Ok(true)
 }
 
-/// After taking the lock: waits for what its last holder wrote, and notes the membership.
+/// After taking the lock: waits for what its last owner wrote, and notes the membership.
 pub async fn locked(session: &MariadbSession) -> Answer<()> {
     if session.node.is_none() {
         return Ok(());

@@ -15,7 +15,6 @@ const SERVER: &str = "
 pub(super) const STARTED: &str = "
     select unix_timestamp() - cast(variable_value as unsigned) from information_schema.global_status where variable_name = 'UPTIME'";
 
-/// One node's report.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
     /// Where it was reached.
@@ -42,7 +41,6 @@ pub struct Status {
     pub committed: u64,
     /// See [`STARTED`].
     pub started: u64,
-    /// Whether `read_only` is set.
     pub read_only: bool,
     /// A setting with which changes would stay on this node.
     pub local_only: Option<&'static str>,

@@ -22,7 +22,6 @@ pub(super) const AT_ONCE: usize = 500;
 const MOVING_OUT: &str = "lk_moving_out";
 const MOVING_IN: &str = "lk_moving_in";
 
-/// The three databases of a restore.
 pub(super) struct Move<'a> {
     pub live: &'a str,
     pub failed: &'a str,

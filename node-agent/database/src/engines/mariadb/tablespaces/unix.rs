@@ -20,7 +20,6 @@ const AT_ONCE: u64 = 32 << 20;
 /// A pipe in a file's place must not block.
 const NO_LINK: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
 
-/// The directory of one database.
 pub(super) struct Directory {
     handle: OwnedFd,
     path: PathBuf,

@@ -19,7 +19,6 @@ pub(super) struct Batch {
 }
 
 pub(super) struct Script {
-    /// Its file's name.
     pub name: String,
     pub batches: Vec<Batch>,
 }
