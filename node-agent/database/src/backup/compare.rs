@@ -24,6 +24,11 @@ impl Description {
         Self(sections)
     }
 
+    /// The text whose hash backups keep. It may not change.
+    pub(crate) fn stored(&self) -> String {
+        format!("Description({:?})", self.0)
+    }
+
     /// With each line replaced by what it means, or left out.
     pub fn filter_map(self, meaning: impl Fn(String) -> Option<String>) -> Self {
         let sections = self.0.into_iter().map(|(section, lines)| {
@@ -96,5 +101,5 @@ pub fn fingerprint(by: &Fingerprinter, inventory: &Inventory, rows: &Rows) -> St
 
 /// The same as 0.1.0 and 0.2.0 took it, for the backups that they verified.
 pub fn content(catalog: &Description, rows: &Rows) -> String {
-    blake3::hash(format!("{catalog:?}{rows:?}").as_bytes()).to_hex()[..32].to_owned()
+    blake3::hash(format!("{}Rows({:?})", catalog.stored(), rows.0).as_bytes()).to_hex()[..32].to_owned()
 }

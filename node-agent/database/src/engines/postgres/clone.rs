@@ -114,7 +114,7 @@ pub(super) async fn unwritten(session: &PostgresSession, copy: &str) -> Answer<(
 }
 
 fn text(catalog: &Description) -> String {
-    let hash = blake3::hash(format!("{catalog:?}").as_bytes());
+    let hash = blake3::hash(catalog.stored().as_bytes());
     format!("{EXACT}{}", &hash.to_hex()[..32])
 }
 

@@ -183,7 +183,9 @@ impl Content {
 
     /// One text that changes when anything does.
     pub fn counter(&self) -> String {
-        blake3::hash(format!("{self:?}").as_bytes()).to_hex()[..32].to_owned()
+        // Backups keep this hash, so the text may not change.
+        let stored = format!("Content {{ schema: {:?}, tables: {:?} }}", self.schema, self.tables);
+        blake3::hash(stored.as_bytes()).to_hex()[..32].to_owned()
     }
 
     pub fn told(&self) -> String {
