@@ -29,7 +29,7 @@ pub(super) fn filter(item: &Item<'_>) -> Option<String> {
     let mut parts = Vec::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         match directive(part) {
-            Ok(part) => parts.extend(with_databases(part)),
+            Ok(part) => parts.push(part),
             Err(word) => {
                 let mut fault =
                     Fault::new(FaultCode::BadWord, format!("{:?} does not know {word:?}", item.path()));
@@ -61,15 +61,6 @@ fn directive(part: &str) -> Result<String, String> {
     Ok(format!("{target}={}", level(wanted)?))
 }
 
-/// Up to 0.2.0 the database code was a part of `lockkeeper_adapters`, and a filter that names it so still means it. A later
-/// part that names `lockkeeper_database` decides.
-fn with_databases(part: String) -> Vec<String> {
-    let rest =
-        part.strip_prefix("lockkeeper_adapters").map(|rest| rest.strip_prefix("::database").unwrap_or(rest));
-    let databases = rest.map(|rest| format!("lockkeeper_database{rest}"));
-    std::iter::once(part).chain(databases).collect()
-}
-
 fn level(word: &str) -> Result<String, String> {
     let small = word.to_ascii_lowercase();
     match small.as_str() {
@@ -83,20 +74,6 @@ fn level(word: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_filter_for_the_adapters_still_means_the_databases() {
-        for (part, also) in [
-            ("lockkeeper_adapters=debug", Some("lockkeeper_database=debug")),
-            ("lockkeeper_adapters::database::postgres=trace", Some("lockkeeper_database::postgres=trace")),
-            ("lockkeeper_agent=debug", None),
-        ] {
-            assert_eq!(
-                with_databases(part.to_owned()),
-                [Some(part), also].into_iter().flatten().collect::<Vec<_>>()
-            );
-        }
-    }
 
     #[test]
     fn a_word_that_would_silence_the_log_is_not_taken() {
