@@ -136,4 +136,5 @@ def main() -> None:
         sys.exit(f"{TABLE} is not current: run tests/stored-fields.py")
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -399,7 +399,11 @@ fn no_test_is_left_out_of_the_build() {
     }
 }
 
-/// `tests/mixed-builds` makes a next build of this source by the words it finds in it.
+#[test]
+fn no_stored_name_is_lost() {
+    assert!(Command::new(root().join("tests/stored-names.py")).arg("--check").status().unwrap().success());
+}
+
 #[test]
 fn every_field_in_the_log_has_a_feature() {
     assert!(Command::new(root().join("tests/stored-fields.py")).arg("--check").status().unwrap().success());
