@@ -26,7 +26,7 @@ const TEMPORARY: &[HostCode] = &[
 
 /// Only an error that may pass by itself is waited for, since users are usually locked out meanwhile.
 pub(crate) fn unverified(failure: Failure) -> Postcheck {
-    let is_temporary = match DatabaseCode::ALL.iter().find(|code| code.as_str() == failure.code) {
+    let is_temporary = match DatabaseCode::leading(&failure.code) {
         // Another session holds a lock.
         Some(DatabaseCode::FencingTable) => true,
         Some(code) => {

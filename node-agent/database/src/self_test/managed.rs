@@ -54,7 +54,7 @@ where
             Ok(format!("on {provider} a scratch database was locked out, backed up, migrated and restored"))
         }
         Some(first) => {
-            let code = DatabaseCode::ALL.into_iter().find(|code| code.as_str() == first.code);
+            let code = DatabaseCode::leading(&first.code);
             let all: Vec<String> =
                 failed.iter().map(|check| format!("{}: {}", check.name, check.text)).collect();
             Err(code.unwrap_or(DatabaseCode::Admin).refuse(format!("on {provider}: {}", all.join("; "))))

@@ -216,7 +216,7 @@ fn failure(refused: Precheck) -> Failure {
 
 /// Of a text that may begin with the code of a refusal.
 fn with_code(text: String) -> Failure {
-    match DatabaseCode::ALL.into_iter().find(|code| text.starts_with(code.as_str())) {
+    match DatabaseCode::leading(&text) {
         Some(code) => code.refuse(text.split_once("): ").map_or(text.as_str(), |(_, why)| why)).into(),
         None => unexpected(text),
     }

@@ -4,9 +4,10 @@
 
 use crate::shared::evidence;
 use lockkeeper_agent::host::{Blocked, Failure, Postcheck, Precheck};
+use strum::VariantArray as _;
 
 /// Why a database adapter says no.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
 pub enum DatabaseCode {
     /// A higher token was seen at this database.
     StaleToken,
@@ -100,54 +101,10 @@ pub enum DatabaseCode {
 }
 
 impl DatabaseCode {
-    /// Every code, in the order of its number.
-    pub const ALL: [DatabaseCode; 45] = [
-        DatabaseCode::StaleToken,
-        DatabaseCode::ForgottenNode,
-        DatabaseCode::PreparedTransaction,
-        DatabaseCode::TwinDatabase,
-        DatabaseCode::ForeignGroup,
-        DatabaseCode::GrantStillOpen,
-        DatabaseCode::GrantClosed,
-        DatabaseCode::NotLockedOut,
-        DatabaseCode::Superuser,
-        DatabaseCode::CapturedTooLarge,
-        DatabaseCode::ClientAfterLockout,
-        DatabaseCode::Verifier,
-        DatabaseCode::LoginName,
-        DatabaseCode::MightyOwner,
-        DatabaseCode::Unreachable,
-        DatabaseCode::Primary,
-        DatabaseCode::Admin,
-        DatabaseCode::Statement,
-        DatabaseCode::QueryShape,
-        DatabaseCode::Program,
-        DatabaseCode::BackupDamaged,
-        DatabaseCode::BackupDiffers,
-        DatabaseCode::WrittenSinceBackup,
-        DatabaseCode::BackupPlace,
-        DatabaseCode::Secret,
-        DatabaseCode::SessionsRemain,
-        DatabaseCode::NotReturned,
-        DatabaseCode::Unsupported,
-        DatabaseCode::PrimaryChanged,
-        DatabaseCode::LockoutFiles,
-        DatabaseCode::FencingTable,
-        DatabaseCode::NoCredential,
-        DatabaseCode::ExecutorIsMigrating,
-        DatabaseCode::LockoutLeaks,
-        DatabaseCode::BackupTruncated,
-        DatabaseCode::BackupAltered,
-        DatabaseCode::BackupMixed,
-        DatabaseCode::BackupUnproven,
-        DatabaseCode::TwinGroup,
-        DatabaseCode::TrialServer,
-        DatabaseCode::InvalidIndex,
-        DatabaseCode::InvokerCode,
-        DatabaseCode::WeakerGuarantee,
-        DatabaseCode::NodesNotInSync,
-        DatabaseCode::ServerSetting,
-    ];
+    /// The code with which a text begins.
+    pub fn leading(text: &str) -> Option<Self> {
+        Self::VARIANTS.iter().copied().find(|code| text.starts_with(code.as_str()))
+    }
 
     /// The code as it is shown, and the name of its page.
     pub const fn as_str(self) -> &'static str {
@@ -407,11 +364,12 @@ mod tests {
     #[test]
     fn codes_and_pages_are_paired() {
         let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/errors");
-        let codes: BTreeSet<String> = DatabaseCode::ALL.iter().map(|code| code.as_str().to_owned()).collect();
-        assert_eq!(codes.len(), DatabaseCode::ALL.len(), "two codes share a number");
-        let words: BTreeSet<&str> = DatabaseCode::ALL.iter().map(|code| code.word()).collect();
-        assert_eq!(words.len(), DatabaseCode::ALL.len(), "two codes share a word");
-        for code in DatabaseCode::ALL {
+        let codes: BTreeSet<String> =
+            DatabaseCode::VARIANTS.iter().map(|code| code.as_str().to_owned()).collect();
+        assert_eq!(codes.len(), DatabaseCode::VARIANTS.len(), "two codes share a number");
+        let words: BTreeSet<&str> = DatabaseCode::VARIANTS.iter().map(|code| code.word()).collect();
+        assert_eq!(words.len(), DatabaseCode::VARIANTS.len(), "two codes share a word");
+        for &code in DatabaseCode::VARIANTS {
             let page = fs::read_to_string(pages.join(format!("{code}.md"))).unwrap_or_default();
             assert!(
                 page.starts_with(&format!("# {code}: {}", code.word())),
@@ -430,14 +388,8 @@ mod tests {
     }
 
     #[test]
-    fn the_list_holds_every_variant() {
-        let arms = include_str!("refusal.rs").lines().filter(|line| line.contains("=> \"LK52")).count();
-        assert_eq!(arms, DatabaseCode::ALL.len(), "a variant is missing in ALL");
-    }
-
-    #[test]
     fn what_somebody_else_can_mend_blocks_and_the_rest_is_unknown() {
-        for code in DatabaseCode::ALL {
+        for &code in DatabaseCode::VARIANTS {
             match (code.remedy(), code.refuse("x").into_precheck()) {
                 (Some(_), Precheck::Blocked(blocked)) => assert_eq!(blocked.code, code.as_str()),
                 (None, Precheck::Refused(failure)) if code == DatabaseCode::TwinGroup => {
