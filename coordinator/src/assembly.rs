@@ -45,7 +45,6 @@ pub struct CoordinatorParts {
     pub store: Store,
     pub tuning: Tuning,
     pub dialer: Arc<dyn Dialer>,
-    /// Looks at this host.
     pub observer: Arc<dyn Observer>,
     /// Sends test notices; none in simulations and benchmarks.
     pub messenger: Option<Arc<dyn Messenger>>,
@@ -65,7 +64,6 @@ pub struct CoordinatorParts {
 pub struct Coordinator {
     /// The Raft node, for benchmarks and the store's fatal errors.
     pub raft: RaftHandle,
-    /// The group, for the agent.
     pub group: Arc<LocalGroup>,
     pub api: Api,
     /// Why peers will not hear this node any more: another agent has its name.

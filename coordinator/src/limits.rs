@@ -61,7 +61,6 @@ pub const ENVELOPE_MAX: usize = 16 << 20;
 /// Largest answer an API gives or takes: the state with its plans, see [`ENVELOPE_MAX`].
 pub const MESSAGE_MAX: usize = 32 << 20;
 
-/// A join token's longest life.
 pub const JOIN_TOKEN_MAX: Millis = Millis::from_secs(24 * 3600);
 
 /// Addresses told to those who join and to operators: one per voter of the largest group.

@@ -238,9 +238,7 @@ pub fn before_start(config: &Config, member: &MemberName) -> Result<FactsQuery, 
 
 #[derive(Debug, Clone, Copy)]
 pub struct PlanRequest<'a> {
-    /// How members pass.
     pub strategy: Strategy,
-    /// The version all members shall have.
     pub to: &'a Version,
     /// The rollout that shall go on by it; its plan is amended.
     pub amends: Option<&'a Rollout>,
@@ -248,14 +246,12 @@ pub struct PlanRequest<'a> {
     pub adopt: bool,
     /// What a rehearsal measured.
     pub timings: Option<&'a Timings>,
-    /// Reboot the hosts.
     pub reboot: bool,
     /// The plan is for a trial, and expects nothing of earlier ones.
     pub for_trial: bool,
 }
 
 impl<'a> PlanRequest<'a> {
-    /// An ordinary plan.
     pub const fn new(to: &'a Version) -> Self {
         Self {
             strategy: Strategy::Offline,

@@ -23,9 +23,7 @@ pub enum AgentCode {
     /// A higher token was seen for the target, or this token was used.
     TokenRefused,
     ActionNotAllowed,
-    /// The captured value is longer than the replicated state takes.
     CapturedTooLong,
-    /// More or longer outputs than the replicated state takes.
     OutputsTooLong,
     /// A person ended the attempt.
     Cancelled,

@@ -43,7 +43,6 @@ impl DataDir {
         self.path.join("identity")
     }
 
-    /// Certificates and keys.
     pub fn pki(&self) -> PathBuf {
         self.path.join("pki")
     }

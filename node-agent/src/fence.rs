@@ -10,7 +10,6 @@ use lockkeeper_core::{
 };
 use std::collections::BTreeMap;
 
-/// The highest token seen for every target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Fence {
     highest: BTreeMap<Target, Token>,
@@ -23,16 +22,7 @@ pub enum Stale {
     Lower { target: Target, found: Token, highest: Token },
     /// The step was started under this token before; trying it again needs a new one.
     #[error("token {token} for {target} was used for attempt {used} at step {step}, not for attempt {found}")]
-    Reused {
-        target: Target,
-        token: Token,
-        /// The step.
-        step: StepId,
-        /// The attempt that used it.
-        used: Attempt,
-        /// The attempt that came.
-        found: Attempt,
-    },
+    Reused { target: Target, token: Token, step: StepId, used: Attempt, found: Attempt },
 }
 
 impl Fence {

@@ -69,8 +69,10 @@ pub enum Precheck {
         /// The previous value, for the step that reverts the change; empty if there is nothing to revert.
         captured: String,
     },
-    /// The world is not as the plan says.
-    Mismatch { expected: String, found: String },
+    Mismatch {
+        expected: String,
+        found: String,
+    },
     /// It cannot be told; the attempt fails and a person decides.
     Unknown(String),
     /// Somebody else must act first, such as an unknown client with a session; checked again until the deadline.
@@ -97,12 +99,10 @@ pub struct Unit {
 pub struct Blocked {
     /// A code with a page in `deploy/errors/`.
     pub code: String,
-    /// A sentence for the operator.
     pub text: String,
     pub remedy: String,
 }
 
-/// A step that was done, with its proof.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
     /// What was observed that proves it, for people; kept with the step, at most 4 KiB, never a secret.
@@ -117,11 +117,9 @@ pub struct Done {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Postcheck {
-    /// Positively proven.
     Proven(Done),
     /// Not yet; looked at again until the hard deadline.
     NotYet(String),
-    /// Proven wrong.
     Refuted(Failure),
 }
 

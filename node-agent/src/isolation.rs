@@ -54,7 +54,6 @@ impl fmt::Display for Allowed {
     }
 }
 
-/// What `[isolation]` of `agent.toml` says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rules {
     /// Whether there is such a section: then a copy in quarantine cuts its network by itself.
@@ -65,7 +64,6 @@ pub struct Rules {
     pub forbidden: BTreeSet<SocketAddr>,
 }
 
-/// The note that this host is isolated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsolationNote {
     pub version: u32,

@@ -23,7 +23,6 @@ use tokio::{
 pub struct AgentParts {
     /// Its name in the cluster file.
     pub me: MemberName,
-    /// Its build.
     pub agent_version: String,
     /// Actions the local policy allows.
     pub allowed: BTreeSet<ActionKind>,

@@ -36,10 +36,8 @@ pub enum MachineFact {
     VmGeneration,
     /// The board's or virtual machine's UUID.
     Smbios,
-    /// The installation's id.
     MachineId,
     Macs,
-    /// The cloud's name for the instance.
     Cloud,
 }
 
@@ -76,7 +74,6 @@ impl MachineFact {
     }
 }
 
-/// Why a machine does not show a fact.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unsupported {
     #[error("LK6213: this system does not show {}: there is no {}", source_kind.as_str(), path.display())]

@@ -11,7 +11,6 @@ use std::fs;
 /// Clock ticks in a second, as `/proc` counts them on every machine that Rust's Linux targets know.
 const TICKS: u64 = 100;
 
-/// One process as the kernel describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
     pub pid: u32,

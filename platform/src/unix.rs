@@ -43,7 +43,6 @@ pub mod fs {
         DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, lchown, symlink,
     };
 
-    /// Gives a file or directory this mode.
     pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
         std::fs::set_permissions(path, PermissionsExt::from_mode(mode))
     }
@@ -133,7 +132,6 @@ pub mod fs {
     }
 }
 
-/// Who runs this program, and how others ended.
 pub mod process {
     use std::io;
 
@@ -165,7 +163,6 @@ pub mod process {
     }
 }
 
-/// Signals to this program.
 pub mod signal {
     pub use tokio::signal::unix::{SignalKind, signal};
 }

@@ -39,7 +39,6 @@ pub mod ffi {
         lines.map(|line| str::from_utf8(line).map_or_else(|_| oem(line), str::to_owned)).collect()
     }
 
-    /// See [`OsStrExt::as_bytes`].
     pub trait OsStrExt {
         /// UTF-8, but for names that are no text.
         fn as_bytes(&self) -> &[u8];
@@ -64,7 +63,6 @@ pub mod fs {
         time::{Duration, Instant},
     };
 
-    /// A mode for new directories.
     pub trait DirBuilderExt {
         /// Not written.
         fn mode(&mut self, mode: u32) -> &mut Self;
@@ -76,7 +74,6 @@ pub mod fs {
         }
     }
 
-    /// A mode for new files.
     pub trait OpenOptionsExt {
         /// Not written.
         fn mode(&mut self, mode: u32) -> &mut Self;
@@ -88,7 +85,6 @@ pub mod fs {
         }
     }
 
-    /// The mode of a file or directory.
     pub trait PermissionsExt {
         /// That of a private one.
         fn mode(&self) -> u32;
@@ -299,13 +295,11 @@ pub mod fs {
     }
 }
 
-/// Who runs this program, and how others ended.
 pub mod process {
     use std::{io, process::ExitStatus};
     use uuid::Uuid;
     use windows_registry::LOCAL_MACHINE;
 
-    /// See [`ExitStatusExt::signal`].
     pub trait ExitStatusExt {
         /// Nobody is ended by a signal.
         fn signal(&self) -> Option<i32>;
@@ -370,7 +364,6 @@ pub mod signal {
         STOP.send_replace(true);
     }
 
-    /// Which signals are waited for.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub struct SignalKind {
         terminates: bool,
@@ -393,16 +386,12 @@ pub mod signal {
         }
     }
 
-    /// Waits for one kind.
     #[derive(Debug)]
     pub enum Signal {
-        /// See [`SignalKind::terminate`].
         Terminate(CtrlClose, CtrlShutdown, watch::Receiver<bool>),
-        /// See [`SignalKind::interrupt`].
         Interrupt(CtrlC, CtrlBreak),
     }
 
-    /// Listens for signals of this kind.
     pub fn signal(kind: SignalKind) -> io::Result<Signal> {
         Ok(if kind.terminates {
             Signal::Terminate(windows::ctrl_close()?, windows::ctrl_shutdown()?, STOP.subscribe())
@@ -412,7 +401,6 @@ pub mod signal {
     }
 
     impl Signal {
-        /// Comes back with the next one.
         pub async fn recv(&mut self) -> Option<()> {
             match self {
                 Signal::Terminate(closed, lockout, stop) => tokio::select! {

@@ -47,7 +47,6 @@ pub struct Where {
 pub struct Way {
     /// Its address or socket, for people.
     pub name: String,
-    /// The client over it. Nothing is connected before the first call.
     pub client: OperatorClient,
     /// The same for an agent that may be busy: it is waited for longer.
     patient: OperatorClient,

@@ -80,7 +80,6 @@ pub enum CliError {
     /// A file larger than any honest one.
     #[error("{} has more than {limit} bytes", path.display())]
     TooLarge { path: PathBuf, limit: u64 },
-    /// Nobody can be asked, and `--yes` was not given.
     #[error("cannot ask for confirmation without a terminal; nothing was changed")]
     NeedsYes,
     #[error("not confirmed: nothing was changed")]
@@ -91,7 +90,6 @@ pub enum CliError {
     NoRollout,
     #[error("{whose} has no step {step}; it has the steps 1 to {last}")]
     NoStep { whose: String, step: u32, last: u32 },
-    /// Following ended because nobody answered.
     #[error("no agent has answered for {} s; the rollout continues without this command", silence.as_secs())]
     LostSight { silence: Duration },
     #[error("this user has no home directory, so there is no place for contexts")]
@@ -104,10 +102,8 @@ pub enum CliError {
         #[source]
         source: io::Error,
     },
-    /// The name on the command line is not the one in `agent.toml`.
     #[error("{} says this node is {settings}, the command line says {given}", path.display())]
     OtherName {
-        /// The settings.
         path: PathBuf,
         /// Its name there.
         settings: MemberName,
@@ -119,13 +115,8 @@ pub enum CliError {
     Host(Failure),
     #[error("this needs --context with the certificate of an approver of cluster {cluster}: {why}")]
     NoApprover { cluster: ClusterId, why: String },
-    /// This node stands in quarantine.
     #[error("{text}")]
-    Quarantined {
-        /// The reason's code.
-        code: &'static str,
-        text: String,
-    },
+    Quarantined { code: &'static str, text: String },
     /// Clones on which nothing may be rehearsed, or nothing was.
     #[error("cannot rehearse on these clones: {0}")]
     Clones(String),

@@ -4,9 +4,7 @@ use std::process::ExitCode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Done, or nothing to do.
     Done,
-    /// Something broke or a file has faults.
     Error,
     /// Changes are planned, or there are warnings.
     Changes,

@@ -28,7 +28,6 @@ const GROUP_LIMIT: Duration = Duration::from_secs(180);
 /// Between two questions while waiting.
 const POLL: Duration = Duration::from_millis(50);
 
-/// Who starts the rollout.
 pub const OPERATOR: &str = "olga";
 
 /// Who approves it: somebody else.

@@ -16,11 +16,9 @@ pub const SETTLE_MS: u64 = 300;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seat {
     pub member: MemberName,
-    /// Its agent.
     pub agent: SocketAddr,
     /// Where the others and the commands reach the agent: the same, or a relay in front of it.
     pub address: SocketAddr,
-    /// Its application.
     pub app: SocketAddr,
 }
 

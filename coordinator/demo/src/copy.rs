@@ -31,7 +31,6 @@ const LOOK: Duration = Duration::from_millis(20);
 /// The code of a quarantine because the original lives.
 const RIVAL: &str = "LK6215";
 
-/// What a copied agent did.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CopyReport {
     /// Under which code it stands in quarantine; none if it does not.

@@ -100,7 +100,6 @@ impl FaultKind {
     }
 }
 
-/// What was done, and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FaultReport {
     pub kind: FaultKind,
@@ -177,15 +176,11 @@ fn under_way(steps: &[StepView], at: u64) -> Option<String> {
     Some(format!("{} {} {}", step.id, step.action, step.target))
 }
 
-/// What a fault is carried out with.
 pub struct Nemesis<'a> {
-    /// The victims.
     pub agents: Agents<'a>,
-    /// Who leads.
     pub leaders: Leaders,
     /// What stands between the agents, if one is to be cut off.
     pub relays: Option<&'a Relays>,
-    /// What the group says.
     pub views: watch::Receiver<Option<Arc<StatusView>>>,
     /// Set when nothing more is done: a halt after that is the end.
     pub over: watch::Sender<bool>,

@@ -36,10 +36,8 @@ const LINGER: Duration = Duration::from_millis(600);
 /// cut that somebody still waits for, however busy the machine is.
 const END_LIMIT: Duration = Duration::from_secs(12);
 
-/// A whole answer.
 pub type HttpReply = Response<Full<Bytes>>;
 
-/// Answers with JSON.
 pub fn json(status: StatusCode, value: &impl Serialize) -> HttpReply {
     let body = serde_json::to_vec(value).unwrap_or_default();
     let mut reply = Response::new(Full::new(Bytes::from(body)));
@@ -48,7 +46,6 @@ pub fn json(status: StatusCode, value: &impl Serialize) -> HttpReply {
     reply
 }
 
-/// Answers with one line of text.
 pub fn text(status: StatusCode, line: &str) -> HttpReply {
     let mut reply = Response::new(Full::new(Bytes::from(format!("{line}\n"))));
     *reply.status_mut() = status;

@@ -133,7 +133,6 @@ impl InstalledSystem<'_> {
         work(member, &self.versions.from, service)
     }
 
-    /// The balancer, with every member in it.
     pub async fn start_balancer(&self) -> anyhow::Result<()> {
         let front = self.front.to_string();
         let mut command = Command::new(self.program);

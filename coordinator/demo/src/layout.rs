@@ -17,7 +17,6 @@ pub const FAILING_MIGRATION: &str = "failing-migration";
 /// The longest directory in which the longest of our sockets (`agent-n9.sock`) still fits: the kernel takes 107 bytes.
 const SOCKET_DIR_MAX: usize = 90;
 
-/// The directories of one demo.
 #[derive(Debug)]
 pub struct Layout {
     root: PathBuf,
@@ -95,7 +94,6 @@ impl Layout {
         self.home(member).join("app/current")
     }
 
-    /// A member's agent.
     pub fn agent(&self, member: &MemberName) -> PathBuf {
         self.root.join("agents").join(member.as_str())
     }

@@ -34,7 +34,6 @@ pub enum DemoProcess {
 }
 
 impl DemoProcess {
-    /// Runs the part until it ends; says on stderr why it failed.
     pub fn run(self) -> ExitCode {
         let outcome = match self {
             DemoProcess::App { command } => command.run(),

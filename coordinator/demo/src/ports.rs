@@ -24,7 +24,6 @@ const ATTEMPTS_MAX: usize = 100;
 pub struct Ports(Vec<TcpSocket>);
 
 impl Ports {
-    /// Reserves `count` different addresses.
     pub fn reserve(count: usize) -> anyhow::Result<Self> {
         let mut rng = rand::rng();
         let mut held = Vec::with_capacity(count);

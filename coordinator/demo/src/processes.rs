@@ -80,7 +80,6 @@ impl Processes {
         Ok(())
     }
 
-    /// The process id of a role that runs.
     pub fn pid(&self, role: &ProcessRole) -> Option<u32> {
         self.inner.children().iter().find(|(which, _)| which == role).map(|(_, child)| child.id())
     }

@@ -62,7 +62,6 @@ impl Relays {
         self.cut.send_replace(Some(Cut { member: member.clone(), pid }));
     }
 
-    /// Lets everybody talk to everybody again.
     pub fn heal(&self) {
         self.cut.send_replace(None);
     }

@@ -51,7 +51,6 @@ pub struct DemoResult {
     pub tokens: Vec<String>,
     /// What an upgrader wrote, or tried to, after it was locked out.
     pub late_writes: LateWrites,
-    /// How often another agent came to lead while the rollout ran.
     pub leader_changes: u64,
     pub requests: Requests,
     /// What Lockkeeper counted of the requests that the balancer held.
@@ -73,16 +72,13 @@ pub struct DemoResult {
     pub rows_lost: u64,
     /// What the group waits for, if it did not come to an end.
     pub why: Vec<String>,
-    /// What was done to the agents.
     pub fault: FaultReport,
     pub invariants: CheckedInvariants,
 }
 
 pub struct ResultParts<'a> {
     pub plan: &'a Plan,
-    /// The rollout's last view.
     pub rollout: &'a RolloutView,
-    /// Who led when.
     pub leads: &'a [Lead],
     /// From the files.
     pub figures: &'a Figures,

@@ -57,11 +57,9 @@ pub struct DemoOptions {
     pub keep: Option<PathBuf>,
 }
 
-/// A demo that came to its end, whatever it was.
 #[derive(Debug)]
 pub struct Finished {
     pub result: DemoResult,
-    /// The report, for people.
     pub text: String,
 }
 

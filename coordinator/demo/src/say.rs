@@ -3,7 +3,6 @@
 
 use lockkeeper_core::view::StatusView;
 
-/// Shows what is told.
 pub trait Say: Send + Sync {
     /// A line that stays.
     fn line(&self, text: &str);
@@ -14,7 +13,6 @@ pub trait Say: Send + Sync {
     /// The rollout is over: takes away what was redrawn for it.
     fn still(&self);
 
-    /// A command, as it would be typed.
     fn command(&self, words: &str) {
         self.line(&format!("$ lockkeeper {words}"));
     }

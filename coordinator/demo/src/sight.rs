@@ -39,7 +39,6 @@ struct Shared {
 }
 
 impl DemoWatch {
-    /// Begins to ask every agent of the session.
     pub fn begin(session: &dyn DemoSession) -> Self {
         let (sender, latest) = watch::channel(None);
         let shared = Arc::new(Shared { leads: Mutex::default(), latest: sender });
@@ -72,7 +71,6 @@ impl DemoWatch {
 pub struct Leaders(Arc<Shared>);
 
 impl Leaders {
-    /// The leader of the newest term heard of.
     pub fn newest(&self) -> Option<Lead> {
         self.0.leads().iter().max_by_key(|lead| lead.term).cloned()
     }

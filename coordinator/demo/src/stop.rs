@@ -48,7 +48,6 @@ pub fn run<T>(threads: usize, part: impl Future<Output = anyhow::Result<T>>) -> 
     outcome
 }
 
-/// Waits until the process is to end.
 pub async fn told(stop: &Stop) {
     let mut stop = stop.clone();
     // An error means that the listener is gone with its runtime: ending is right as well.

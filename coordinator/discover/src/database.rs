@@ -35,7 +35,6 @@ pub struct Questions {
     pub login: Option<ApplicationLogin>,
 }
 
-/// How the application logs in.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ApplicationLogin {
     /// Its service.

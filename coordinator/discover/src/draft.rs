@@ -3,7 +3,6 @@
 use lockkeeper_setup::{GUESS_MARK, MISSING_MARK};
 use serde::Serialize;
 
-/// How certain a value is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Basis {

@@ -4,7 +4,6 @@ use super::survey::Survey;
 use lockkeeper_core::document::is_loopback;
 use serde::{Deserialize, Serialize};
 
-/// A socket, and a process that holds it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldSocket {
     pub role: SocketRole,

@@ -48,9 +48,7 @@ pub use survey::{
 };
 pub use unexplained::{names_to_compare, overlooked, unexplained};
 
-/// The file that holds the password of Lockkeeper's database login.
 pub const PASSWORD_FILE: &str = "database.password";
-/// The file that creates that login.
 pub const SQL_FILE: &str = "login.sql";
 /// Creates the role of temporary logins, unless it exists.
 pub const CREATE_TEMPORARY_GROUP: &str =

@@ -102,7 +102,6 @@ impl Proposal {
         self.cluster.values().chain(self.hosts.values())
     }
 
-    /// What else a person should know.
     pub fn notes(&self) -> &[String] {
         &self.cluster.notes
     }

@@ -24,7 +24,6 @@ pub struct Given {
     /// The application's service.
     pub unit: String,
     pub database: Option<NamedDatabase>,
-    /// The products to look for.
     pub products: Vec<Product>,
 }
 

@@ -45,7 +45,6 @@ pub struct Survey {
     pub database: Option<DatabaseAnswers>,
     /// Status and body, by URL.
     pub responses: BTreeMap<String, (u16, String)>,
-    /// What could not be observed.
     pub unknown: Vec<Unknown>,
 }
 
@@ -60,7 +59,6 @@ pub struct Arrival {
     pub by_sudo: bool,
 }
 
-/// What systemd says of one unit.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Unit {
     pub id: String,
@@ -97,7 +95,6 @@ pub struct Unit {
     pub socket_owner: Option<String>,
 }
 
-/// A web server or balancer whose configuration can be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProxyKind {
     Haproxy,
@@ -174,7 +171,6 @@ pub struct Dbconfig {
     pub upgrades: bool,
 }
 
-/// The application as it runs on a host.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Installation {
     /// The user of its processes.
@@ -224,7 +220,6 @@ pub struct DatabaseAnswers {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
     Addresses,
-    /// What systemd says.
     Units,
     /// The sockets, and which processes hold them.
     Sockets,
@@ -248,7 +243,6 @@ pub enum Subject {
     Responses(String),
 }
 
-/// An observation that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unknown {
     pub subject: Subject,
@@ -295,7 +289,6 @@ impl Survey {
         observed.map_err(|why| self.unknown.push(Unknown { subject, why })).ok()
     }
 
-    /// Adds the answers to later questions.
     pub fn absorb(&mut self, later: Survey) {
         self.resolved.extend(later.resolved);
         self.sessions.extend(later.sessions);

@@ -21,19 +21,28 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "open", rename_all = "kebab-case")]
 pub enum Open {
     /// The submitted plan, to approve or start it.
-    Plan { hash: PlanHash },
+    Plan {
+        hash: PlanHash,
+    },
     /// The question before it is withdrawn or rejected.
-    Withdraw { hash: PlanHash },
+    Withdraw {
+        hash: PlanHash,
+    },
     /// The browser's file chooser, for a plan file.
     File,
-    /// The question before a pause.
     Pause,
     /// The question before an advised action.
-    Advice { rollout: RolloutId, choice: Choice },
-    /// The preview of a rollback.
+    Advice {
+        rollout: RolloutId,
+        choice: Choice,
+    },
     Rollback,
     /// The output of an attempt; 0 is the latest.
-    Log { rollout: RolloutId, step: StepId, attempt: Attempt },
+    Log {
+        rollout: RolloutId,
+        step: StepId,
+        attempt: Attempt,
+    },
 }
 
 impl Open {
@@ -103,7 +112,6 @@ pub(super) fn label(choice: &Choice) -> String {
 /// A person in front of the page.
 #[derive(Debug, Clone, Copy)]
 pub struct Visitor<'a> {
-    /// What the agent knows.
     pub state: &'a State,
     pub actor: &'a Actor,
     /// Whether the agent reaches a quorum. Without one only logs can be read.

@@ -44,7 +44,6 @@ pub enum Confirmation {
         hash: PlanHash,
         reason: String,
     },
-    /// Pauses before the next step.
     Pause {
         reason: String,
     },
@@ -101,7 +100,6 @@ pub fn refusal(rejection: &Rejection) -> String {
     format!("{}: {rejection}", rejection.code())
 }
 
-/// Before a pause.
 pub fn pause() -> Dialog {
     let text = "Running steps finish and no new step starts. If the outage has begun, it continues.";
     Dialog::with_reason(
@@ -112,7 +110,6 @@ pub fn pause() -> Dialog {
     )
 }
 
-/// Before the submitted plan is withdrawn or rejected.
 pub fn withdraw(visitor: &Visitor<'_>, hash: PlanHash) -> Dialog {
     let (label, text) =
         (visitor.withdraw_label(), "The plan loses its approvals. Nothing changes on any host.");
@@ -124,7 +121,6 @@ pub fn withdraw(visitor: &Visitor<'_>, hash: PlanHash) -> Dialog {
     )
 }
 
-/// Before an advised action.
 pub fn advice(rollout: RolloutId, advice: &Advice) -> Dialog {
     let (choice, label) = (advice.choice.clone(), label(&advice.choice));
     let first = if advice.first.is_empty() { String::new() } else { format!("{}, then ", advice.first) };
@@ -169,7 +165,6 @@ pub fn plan(visitor: &Visitor<'_>, plan: &Plan, now: LogTime, clock: Clock<'_>) 
     Dialog { title: capitalised(&title(plan)), body, field, required: false, choices }
 }
 
-/// What a rollback would do and lose.
 pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) -> Dialog {
     let (rollout, mut choices, mut notes) = (view.rollout, Vec::new(), Vec::new());
     if view.cluster_file_changed {

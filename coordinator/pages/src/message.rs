@@ -18,11 +18,9 @@ const PART_MAX: usize = 2_800;
 pub struct Message {
     /// In one line.
     pub title: String,
-    /// What happened.
     pub text: String,
     /// What to do about it; empty: nothing.
     pub remedy: String,
-    /// The console.
     pub link: String,
 }
 

@@ -20,12 +20,10 @@ pub struct Element {
     inside: Vec<HtmlNode>,
 }
 
-/// An empty element.
 pub const fn el(name: &'static str) -> Element {
     Element { name, attributes: Vec::new(), inside: Vec::new() }
 }
 
-/// An element with a text.
 pub fn says(name: &'static str, text: impl Into<String>) -> Element {
     el(name).text(text)
 }
@@ -62,21 +60,18 @@ impl Element {
         self.with("class", class)
     }
 
-    /// With a text behind what it has.
     #[must_use]
     pub fn text(mut self, text: impl Into<String>) -> Self {
         self.inside.push(HtmlNode::Text(printable(&text.into())));
         self
     }
 
-    /// With an element behind what it has.
     #[must_use]
     pub fn put(mut self, inner: Element) -> Self {
         self.inside.push(HtmlNode::Element(inner));
         self
     }
 
-    /// With elements behind what it has.
     #[must_use]
     pub fn all(mut self, inner: impl IntoIterator<Item = Element>) -> Self {
         self.inside.extend(inner.into_iter().map(HtmlNode::Element));

@@ -15,7 +15,6 @@ pub fn moment(at: u64, clock: Clock<'_>) -> Element {
     says("time", clock(at)).with("data-at", at.to_string())
 }
 
-/// A part with its heading.
 pub fn part(title: &str) -> Element {
     el("section").put(says("h2", title))
 }
@@ -40,7 +39,6 @@ pub fn temporary_changes(all: &[ChangeView], clock: Clock<'_>) -> Element {
     el("ul").class("rows").all(all.into_iter().map(one))
 }
 
-/// Events in the order given.
 pub fn events<'a>(all: impl Iterator<Item = &'a EventView>, clock: Clock<'_>) -> Element {
     let one = |event: &EventView| {
         let step = event.step.map(|step| format!("step {step}: ")).unwrap_or_default();
@@ -49,7 +47,6 @@ pub fn events<'a>(all: impl Iterator<Item = &'a EventView>, clock: Clock<'_>) ->
     el("ol").class("rows events").all(all.map(one))
 }
 
-/// What a step does, and to what.
 pub fn step(step: &StepView) -> String {
     format!("{} {}", wording::title_of(&step.action), step.target)
 }

@@ -24,12 +24,10 @@ pub struct Wanted {
     pub secrets: BTreeMap<String, String>,
 }
 
-/// What was found on a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostSeen {
     /// The build that is installed.
     pub program: Option<String>,
-    /// Whether the agent's unit is there.
     pub service: bool,
     /// The text of its `agent.toml`.
     pub settings: Option<String>,
@@ -72,7 +70,6 @@ pub enum ApplicationUnit {
     Guarded,
 }
 
-/// What the group says of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupFacts {
     pub cluster: String,
@@ -85,10 +82,8 @@ pub struct GroupFacts {
     pub cluster_file: Option<String>,
 }
 
-/// Somebody whom the group knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Person {
-    /// With a certificate for this.
     Has(Role),
     /// Never again.
     Revoked,
@@ -100,7 +95,6 @@ pub struct SetupFacts {
     pub group: GroupFacts,
 }
 
-/// Something to do on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostAction {
     pub on: MemberName,
@@ -111,9 +105,7 @@ pub struct HostAction {
 pub enum Deed {
     /// Install program, unit, group and directories.
     Install,
-    /// Write a secret's file.
     Secret(String),
-    /// Write `agent.toml`.
     Settings(String),
     /// Put the boot guard before an application's start.
     Guard(String),
@@ -125,7 +117,6 @@ pub enum Deed {
     Hold(HoldTarget),
     /// Add these lines to `pg_hba.conf`.
     Rules(Database, Vec<String>),
-    /// Create the database login.
     Login(Database),
     /// Start the agent, now and at each boot.
     Start,
@@ -137,9 +128,7 @@ pub enum Deed {
     Fetch,
     /// Put the cluster file into force.
     ClusterFile,
-    /// Join, by a token of the group.
     Join,
-    /// Make somebody's certificate.
     Person(ActorName, Role),
     /// Permit the renewal of somebody's expired certificate.
     Renew(ActorName),
@@ -285,7 +274,6 @@ fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<HostAction> {
 pub struct Unfit {
     pub on: MemberName,
     pub found: String,
-    /// What to do.
     pub then: String,
 }
 

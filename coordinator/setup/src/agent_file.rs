@@ -7,7 +7,6 @@ use lockkeeper_core::document::Document;
 /// How a file begins that setup may write anew.
 pub(super) const MARK: &str = "# Made by `lockkeeper setup`";
 
-/// The text that a host shall have.
 pub fn agent_file(hosts: &Hosts, host: &Host) -> String {
     let list = |all: &[String]| all.iter().map(|one| format!("\"{one}\"")).collect::<Vec<_>>().join(", ");
     let (allow, forbidden) = (list(&hosts.isolation.allow), list(&hosts.isolation.forbidden));
@@ -38,7 +37,6 @@ fn setting(text: &str, key: &'static str) -> Option<String> {
     top.get(key).and_then(|item| item.value().as_str().map(str::to_owned))
 }
 
-/// The data directory, if the file names one.
 pub fn data_directory(text: &str) -> Option<String> {
     setting(text, "data").filter(|path| path.starts_with('/'))
 }

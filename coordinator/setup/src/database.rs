@@ -12,10 +12,8 @@ use lockkeeper_core::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The server that setup prepares.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
-    /// The host on which it runs.
     pub host: MemberName,
     pub port: u16,
     /// The name that leads to its container; empty if it has none.
@@ -94,7 +92,6 @@ impl Family {
     }
 }
 
-/// What the server has already.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseSeen {
     /// Whether a login `lockkeeper` exists.

@@ -11,7 +11,6 @@ use lockkeeper_core::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The hosts of a cluster and how they are reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hosts {
     pub cluster: ClusterName,

@@ -53,7 +53,6 @@ pub struct Api {
     pub group: Arc<LocalGroup>,
     /// The audit's entries, as the state machine keeps them.
     pub trail: SharedTrail,
-    /// The Raft node, for its log.
     pub raft: RaftHandle,
     /// What this node decided as leader.
     pub flight: Flight,
@@ -65,7 +64,6 @@ pub struct Api {
     pub dialer: Arc<dyn Dialer>,
     /// Connections to them that stand.
     pub links: Arc<Links>,
-    /// Looks at this host.
     pub observer: Arc<dyn Observer>,
     /// Sends test notices; none in simulations and benchmarks.
     pub messenger: Option<Arc<dyn Messenger>>,

@@ -19,12 +19,10 @@ const TEXT_MAX: usize = 1024;
 /// What the signing key is for, so that it signs nothing else.
 const PURPOSE: &str = "lockkeeper 2026-12 pass for the console";
 
-/// Who has it, and until when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pass {
     /// The person who asked for it, by the name of the audit.
     pub name: String,
-    /// What may be done with it.
     pub role: Role,
     /// It counts until then, unix ms.
     pub until: u64,

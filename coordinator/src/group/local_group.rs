@@ -76,7 +76,6 @@ impl LocalGroup {
         });
     }
 
-    /// The Raft core beside it.
     pub fn consensus(&self) -> &Arc<dyn Consensus> {
         &self.consensus
     }

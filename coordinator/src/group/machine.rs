@@ -44,7 +44,6 @@ impl StateMachine {
         (Self { state, shown, trail: SharedTrail::default() }, seen)
     }
 
-    /// The audit's entries, for those who show them.
     pub fn trail(&self) -> SharedTrail {
         self.trail.clone()
     }

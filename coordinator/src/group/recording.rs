@@ -16,14 +16,10 @@ pub struct Beside<'a> {
     pub trail: &'a Trail,
     /// What it decided as leader.
     pub decisions: Vec<Decision>,
-    /// The state it holds.
     pub state: &'a State,
 }
 
 /// The script of a store. Digests of states are not in it yet: they cost more than a busy agent should pay.
-///
-/// # Errors
-/// When snapshot or commands do not decode.
 pub fn script(recorded: &Recorded, beside: Beside<'_>) -> Result<Script, StoredError> {
     let base = match &recorded.snapshot {
         Some((_, bytes)) => stored::decode_snapshot(bytes)?.0,

@@ -29,7 +29,6 @@ pub struct Leader {
     pub group: Arc<LocalGroup>,
     pub sightings: Arc<Sightings>,
     pub clock: Arc<dyn Clock>,
-    /// Where decisions are noted.
     pub flight: Flight,
 }
 

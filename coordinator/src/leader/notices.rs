@@ -38,7 +38,6 @@ pub struct Notices {
 }
 
 impl Notices {
-    /// Runs until its task is ended.
     pub async fn run(self) {
         let mut since: BTreeMap<String, BootTime> = BTreeMap::new();
         loop {

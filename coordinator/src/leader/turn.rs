@@ -13,7 +13,6 @@ const UNUSED: Millis = Millis::from_secs(60);
 /// A new start is back once its heartbeats span this long. Its first calls come while it is starting, and it may still fail.
 const RUNS_FOR: Millis = Millis(500);
 
-/// The one turn there is.
 #[derive(Debug, Default)]
 pub struct Turn(Mutex<Option<Away>>);
 

@@ -12,7 +12,6 @@ use tracing::{info, warn};
 pub enum VoterChange {
     /// An enrolled node holds no log yet.
     AddLearner(NodeId, MemberName),
-    /// These shall vote.
     SetVoters(Vec<NodeId>),
     /// A node that left, or has a new number, holds the log no longer.
     RemoveLearner(NodeId),

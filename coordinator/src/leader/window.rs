@@ -11,7 +11,6 @@ use lockkeeper_core::{
 /// Days looked at from yesterday on: a change of the clocks may swallow a short window whole, on one night.
 const DAYS: i64 = 4;
 
-/// The window of the active rollout's plan.
 pub fn of(state: &State) -> Option<&Window> {
     state.rollout.as_ref()?.plan.policy.window.as_ref()
 }

@@ -92,7 +92,6 @@ pub struct Greeting {
 }
 
 impl Greeting {
-    /// Runs until the group stops.
     pub async fn run(self) {
         let mut views = self.group.follow();
         // A silent peer holds up nobody but itself: refusals that come further apart than a beat ring no alarm.

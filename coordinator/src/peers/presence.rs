@@ -35,7 +35,6 @@ pub struct Presence {
     pub roster: Arc<Roster>,
     pub dialer: Arc<dyn Dialer>,
     pub clock: Arc<dyn Clock>,
-    /// What the agent sees.
     pub report: watch::Receiver<HostReport>,
     pub instance: AgentInstance,
     /// Until when browsers are let in without a certificate: whatever one agent was told, all know soon.
@@ -45,7 +44,6 @@ pub struct Presence {
 }
 
 impl Presence {
-    /// Runs until the group stops.
     pub async fn run(mut self) {
         let mut views = self.group.follow();
         let mut known = String::new();

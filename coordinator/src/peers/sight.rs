@@ -32,7 +32,6 @@ pub struct Beat {
     pub agent_version: String,
     /// JSON of its host facts; empty when unchanged.
     pub facts_json: String,
-    /// Their digest.
     pub facts_digest: String,
     /// How old they were when sent.
     pub facts_age: Millis,
@@ -45,7 +44,6 @@ pub struct Beat {
 pub struct PeerSightings {
     /// When, on this node's boot clock.
     pub at: BootTime,
-    /// JSON of its host facts.
     pub facts_json: String,
     pub facts_digest: String,
     /// The application's version in them.
@@ -54,11 +52,8 @@ pub struct PeerSightings {
     pub isolated: bool,
     /// Whether that isolation is proven.
     pub isolation_proven: bool,
-    /// The health of the application in them.
     pub health: Option<Health>,
-    /// The changes to the site in them.
     pub drift: Option<Drift>,
-    /// The responses that it has counted.
     pub responses: Counts,
     /// When they were observed, on this node's boot clock.
     pub facts_at: BootTime,
@@ -192,7 +187,6 @@ impl Sightings {
         seen.facts_digest.clone()
     }
 
-    /// The latest of one agent.
     pub fn of(&self, member: &MemberName) -> Option<PeerSightings> {
         self.lock().seen.get(member).cloned()
     }

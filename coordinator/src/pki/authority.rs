@@ -29,7 +29,6 @@ const LEAF_DAYS: u64 = 30;
 /// Life of root and issuing certificates: longer than the product they guard is likely to stand unattended.
 const AUTHORITY_DAYS: u64 = 3650;
 
-/// From when to when a certificate counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
     pub not_before: LogTime,
@@ -179,7 +178,6 @@ impl IssuingCa {
         &self.certificate
     }
 
-    /// What the group knows it by.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.certificate)
     }

@@ -29,7 +29,6 @@ pub struct OperatorContext {
     pub name: ClusterName,
     /// Where agents listen, `host:port`, in the order to try them.
     pub addresses: Vec<String>,
-    /// With what.
     pub credentials: Credentials,
 }
 
@@ -50,7 +49,6 @@ struct ContextFile {
 }
 
 impl OperatorContext {
-    /// The file's place under a configuration directory.
     pub fn path(directory: &Path, name: &ClusterName) -> PathBuf {
         directory.join(format!("{name}.toml"))
     }

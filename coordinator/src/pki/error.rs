@@ -30,11 +30,7 @@ pub enum PkiError {
     #[error("LK4105: {} cannot be used: {reason}", path.display())]
     BadFile { path: PathBuf, reason: String },
     #[error("LK4106: {} holds a private key and others can read it (mode {mode:03o}); run chmod 600 on it", path.display())]
-    Exposed {
-        /// Which file.
-        path: PathBuf,
-        mode: u32,
-    },
+    Exposed { path: PathBuf, mode: u32 },
 }
 
 impl PkiError {

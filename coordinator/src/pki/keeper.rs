@@ -37,7 +37,6 @@ pub struct Keeper {
     pub tls: Tls,
     /// What this node issues with.
     pub keys: Arc<Keys>,
-    /// Where everything is filed.
     pub store: PkiStore,
     pub dialer: Arc<dyn Dialer>,
     pub clock: Arc<dyn Clock>,
@@ -47,7 +46,6 @@ pub struct Keeper {
 }
 
 impl Keeper {
-    /// Runs until the group stops.
     pub async fn run(mut self) {
         let mut views = self.group.follow();
         let mut warned = 0;

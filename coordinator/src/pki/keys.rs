@@ -54,7 +54,6 @@ impl Keys {
         self.read(|held| held.all.get(digest).cloned())
     }
 
-    /// Digests of all that are held.
     pub fn holds(&self) -> BTreeSet<Digest> {
         self.read(|held| held.all.keys().cloned().collect())
     }

@@ -54,7 +54,6 @@ impl PkiStore {
         write(&self.path(ROOTS), text.as_bytes())
     }
 
-    /// Saves the issuing authority of a voter.
     pub fn save_issuing(&self, issuing: &IssuingCa) -> Result<(), PkiError> {
         self.save_authority(ISSUING, issuing)
     }
@@ -94,7 +93,6 @@ impl PkiStore {
         Ok(Some(Credentials { cluster, chain, key, roots: self.load_roots()? }))
     }
 
-    /// The roots this node trusts.
     pub fn load_roots(&self) -> Result<Vec<Vec<u8>>, PkiError> {
         read_roots(&self.path(ROOTS))
     }

@@ -38,7 +38,6 @@ pub struct JoinToken {
     pub addresses: Vec<String>,
     /// The root under which a server must prove itself before the secret is sent.
     pub authority: CaDigest,
-    /// Whom the token lets in.
     pub member: MemberName,
     /// Proves the right to join.
     pub secret: TokenSecret,
@@ -72,10 +71,7 @@ pub enum TokenError {
     #[error(
         "LK4207: the join token expired {minutes} min ago by this machine's clock; ask for a new one, or compare the clocks"
     )]
-    Expired {
-        /// How long ago.
-        minutes: u64,
-    },
+    Expired { minutes: u64 },
 }
 
 /// Frozen: the body of version 1.
@@ -90,7 +86,6 @@ struct BodyV1 {
 }
 
 impl TokenSecret {
-    /// A fresh one from the system's random numbers.
     pub fn generate() -> Self {
         Self(rand::random())
     }

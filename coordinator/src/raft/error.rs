@@ -9,10 +9,7 @@ use std::time::Duration;
 pub enum RaftError {
     /// Somebody else leads, or nobody. Nothing was done.
     #[error("this node is not the leader; leader: {}", show(leader.as_deref()))]
-    NotLeader {
-        /// Who leads, as far as this node knows.
-        leader: Option<Box<(NodeId, Seat)>>,
-    },
+    NotLeader { leader: Option<Box<(NodeId, Seat)>> },
     /// This node lost its leadership meanwhile. It may or may not have been done: look, or ask again with the same
     /// request id.
     #[error("leadership was lost before the answer; it is unknown whether the entry is committed")]

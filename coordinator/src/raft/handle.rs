@@ -86,7 +86,6 @@ pub fn start<Rt: Runtime>(setup: Setup) -> BoxFuture<'static, Result<RaftHandle,
 /// What a node runs on. Its one function is no generic, so that openraft is compiled here once for each runtime, and not
 /// again in every program that starts a node.
 pub trait Runtime {
-    /// See [`start`].
     fn start(setup: Setup) -> BoxFuture<'static, Result<RaftHandle, StartError>>;
 }
 
@@ -148,9 +147,6 @@ impl RaftHandle {
     }
 
     /// The newest snapshot and the committed commands after it up to `upto`, for the flight recorder. Reads the disk.
-    ///
-    /// # Errors
-    /// When the store cannot be read.
     pub fn recorded(&self, upto: LogIndex) -> std::io::Result<super::Recorded> {
         self.inner.store.recorded(upto)
     }

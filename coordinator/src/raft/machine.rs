@@ -27,9 +27,5 @@ pub trait Machine: Send + 'static {
     /// copy-on-write, so that commands go on while the job runs.
     fn snapshot(&self) -> SnapshotJob;
 
-    /// Replaces the state by that of a snapshot.
-    ///
-    /// # Errors
-    /// When the bytes are not a state this build can read.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), MachineError>;
 }

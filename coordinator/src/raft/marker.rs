@@ -39,41 +39,16 @@ pub struct Marker {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MarkerMismatch {
     #[error("the store belongs to cluster {found}, this node to {expected}")]
-    Cluster {
-        /// What the identity file says.
-        expected: ClusterId,
-        /// What the store says.
-        found: ClusterId,
-    },
+    Cluster { expected: ClusterId, found: ClusterId },
     #[error("the store belongs to node {found}, this is node {expected}")]
-    Node {
-        /// What the identity file says.
-        expected: NodeId,
-        /// What the store says.
-        found: NodeId,
-    },
+    Node { expected: NodeId, found: NodeId },
     #[error("the store is of generation {found}, this node of {expected}")]
-    Generation {
-        /// What the identity file says.
-        expected: Generation,
-        /// What the store says.
-        found: Generation,
-    },
+    Generation { expected: Generation, found: Generation },
     #[error("the store is of incarnation {found}, this node of {expected}")]
-    Incarnation {
-        /// What the identity file says.
-        expected: Incarnation,
-        /// What the store says.
-        found: Incarnation,
-    },
+    Incarnation { expected: Incarnation, found: Incarnation },
     /// Another store of the same node: copied back, or the identity file is.
     #[error("the store carries marker {found}, the identity file {expected}")]
-    Store {
-        /// What the identity file says.
-        expected: StoreMarker,
-        /// What the store says.
-        found: StoreMarker,
-    },
+    Store { expected: StoreMarker, found: StoreMarker },
 }
 
 impl Marker {

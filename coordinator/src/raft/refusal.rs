@@ -44,7 +44,6 @@ pub enum RaftRefusal {
     /// The caller has the name of a member but another's number.
     #[error("LK3305: node {node} is {expected}, the caller calls itself {found}")]
     Sender {
-        /// The caller's number.
         node: NodeId,
         /// Whose number it is.
         expected: MemberName,
@@ -62,11 +61,7 @@ pub enum RaftRefusal {
     },
     /// The caller has this node's own number.
     #[error("LK3307: the caller {name} uses this node's own number {node}")]
-    OwnNumber {
-        node: NodeId,
-        /// Who used it.
-        name: MemberName,
-    },
+    OwnNumber { node: NodeId, name: MemberName },
     /// The connection belongs to somebody else than the header says.
     #[error("LK3308: the caller claims to be {claimed}, but its certificate is for {proven}")]
     Impostor {

@@ -20,7 +20,6 @@ pub struct ScopeLayer {
     seed: Arc<AtomicU64>,
 }
 
-/// A service each of whose requests runs in a scope.
 #[derive(Debug, Clone)]
 pub struct ScopedService<S> {
     inner: S,

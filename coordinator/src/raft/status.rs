@@ -8,21 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a node is in its group at the moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum GroupStanding {
     /// Holds the log and has no vote, or is not admitted yet.
     #[default]
     Learner,
-    /// Has a vote and follows.
     Follower,
     Candidate,
     Leader,
-    /// Takes no part any more.
     Stopped,
 }
 
-/// How far the leader knows a peer to be.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PeerProgress {
     /// The last entry known to be on the peer's disk.
@@ -41,13 +37,10 @@ pub struct RaftStatus {
     pub term: Term,
     /// The claim this node granted last; never a lower one, also after a restart. None before it has heard of any.
     pub vote: Option<Vote>,
-    /// The last entry in the log.
     pub last_log: Option<LogIndex>,
-    /// The last entry known to be committed.
     pub committed: Option<LogIndex>,
     /// The last entry the state machine has.
     pub applied: Option<LogIndex>,
-    /// The last entry in the newest snapshot.
     pub snapshot: Option<LogIndex>,
     /// The last entry that is no longer in the log.
     pub purged: Option<LogIndex>,

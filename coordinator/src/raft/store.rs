@@ -155,7 +155,6 @@ impl Store {
         Ok(Self { inner: Arc::new(Inner { disk, writer, marker, blocking, snapshot_turn }) })
     }
 
-    /// Whose store this is.
     pub fn marker(&self) -> &Marker {
         &self.inner.marker
     }

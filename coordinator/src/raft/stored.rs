@@ -15,7 +15,6 @@ const HEADER_LEN: usize = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Shorter than its own header.
     #[error("record of {0} bytes is cut off")]
     Short(usize),
     /// Written by a newer build.
@@ -78,7 +77,6 @@ pub(super) trait Record: Sized {
 pub(super) struct SnapshotRecord {
     /// Key of its pieces.
     pub id: u64,
-    /// What it stands for.
     pub meta: wire::SnapshotMeta,
     /// Length of the state in bytes.
     pub size: u64,

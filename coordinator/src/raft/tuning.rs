@@ -11,15 +11,10 @@ use std::time::Duration;
 /// What tests and simulation may choose otherwise. The default is what every real node runs with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tuning {
-    /// See [`HEARTBEAT`].
     pub heartbeat: Duration,
-    /// See [`ELECTION_MIN`].
     pub election_min: Duration,
-    /// See [`ELECTION_MAX`].
     pub election_max: Duration,
-    /// See [`SNAPSHOT_ENTRIES`].
     pub snapshot_entries: u64,
-    /// See [`ENTRIES_KEPT`].
     pub entries_kept: u64,
 }
 

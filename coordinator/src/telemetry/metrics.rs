@@ -48,7 +48,6 @@ struct StateLabel {
 }
 
 impl MetricsSource {
-    /// The page.
     pub fn page(&self) -> String {
         let view = self.views.borrow().clone();
         let leadership = self.leadership.borrow().clone();

@@ -52,7 +52,6 @@ pub enum HostCode {
     /// The service's status command answered neither running nor stopped.
     #[strum(serialize = "LK5102")]
     ServiceUnknown,
-    /// The application could not be started.
     #[strum(serialize = "LK5103")]
     ServiceNotStarted,
     /// A site, pool, service or program is not on this server, or not ours alone.
@@ -88,7 +87,6 @@ pub enum HostCode {
     /// No balancer checks a member's health URL.
     #[strum(serialize = "LK5514")]
     HealthUnchecked,
-    /// The balancer is not set up to hold requests.
     #[strum(serialize = "LK5515")]
     HoldSetup,
     /// The host was paused for so long that acting on would be acting late.
@@ -157,7 +155,6 @@ pub enum HostCode {
     /// A secret's file may be read by others.
     #[strum(serialize = "LK5402")]
     SecretExposed,
-    /// A text holds a placeholder that nothing fills.
     #[strum(serialize = "LK5403")]
     PlaceholderUnknown,
     /// A secret would have ended up in an argument list.
@@ -171,7 +168,6 @@ pub enum HostCode {
     /// The rules in the kernel are not those that were put there.
     #[strum(serialize = "LK5602")]
     IsolationReadBack,
-    /// Something forbidden can be reached.
     #[strum(serialize = "LK5603")]
     IsolationLeak,
     /// What proves isolation cannot be seen.

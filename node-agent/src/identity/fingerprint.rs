@@ -20,13 +20,10 @@ pub struct Fingerprint {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Signal {
-    /// The installation's id.
     MachineId,
     /// The board's or virtual machine's UUID.
     Smbios,
-    /// The cloud's instance id.
     Cloud,
-    /// The virtual machine's generation id.
     VmGeneration,
 }
 
@@ -87,7 +84,6 @@ impl fmt::Display for Signal {
     }
 }
 
-/// How much an unchanged fingerprint proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Strength {
     /// Nothing that was sealed lies outside the disk: a copied disk would look the same.
@@ -116,7 +112,6 @@ fn digest(cluster: &ClusterId, kind: impl fmt::Display, value: &str) -> Digest {
 }
 
 impl Fingerprint {
-    /// Seals what was read.
     pub fn seal(cluster: &ClusterId, signals: &Signals) -> Self {
         let all = [
             (Signal::MachineId, &signals.machine_id),
@@ -155,7 +150,6 @@ impl Fingerprint {
         Digest::of(text.as_bytes())
     }
 
-    /// How much an unchanged fingerprint proves.
     pub fn strength(&self) -> Strength {
         let vouched = self.signals.iter().any(|(signal, _)| self.vouches(*signal));
         if vouched { Strength::Strong } else { Strength::Weak }

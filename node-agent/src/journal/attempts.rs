@@ -56,7 +56,6 @@ pub enum Disorder {
     /// The captured value would be overwritten, perhaps by the changed one.
     #[error("{0} already has a saved value")]
     CapturedTwice(AttemptKey),
-    /// An old token.
     #[error(transparent)]
     Stale(#[from] Stale),
 }

@@ -26,7 +26,6 @@ pub enum Unreadable {
     Action(String),
 }
 
-/// A record that does not fit into a frame.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a record of {found} bytes; allowed: {PAYLOAD_MAX}")]
 pub struct TooLong {

@@ -27,7 +27,6 @@ const END: u8 = 0xA5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame<'a> {
     pub sequence: u64,
-    /// The record.
     pub payload: &'a [u8],
 }
 

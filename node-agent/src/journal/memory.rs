@@ -23,7 +23,6 @@ struct Content {
 }
 
 impl MemoryDisk {
-    /// A disk that has `bytes` on it.
     pub fn holding(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Mutex::new(Content { durable: Some(bytes), ..Content::default() })))
     }
@@ -33,7 +32,6 @@ impl MemoryDisk {
         Self(Arc::new(Mutex::new(Content { lies: true, ..Content::default() })))
     }
 
-    /// A lying disk that has `bytes` on it.
     pub fn lying_over(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Mutex::new(Content { durable: Some(bytes), lies: true, ..Content::default() })))
     }

@@ -48,7 +48,6 @@ impl fmt::Display for AttemptKey {
     }
 }
 
-/// One line of the journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
     /// The file's first record. A file without it is not a journal that was made by this program.
@@ -104,7 +103,6 @@ pub enum Record {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ending {
-    /// Positively proven.
     Done(Done),
     Failed {
         /// What, expected, found.

@@ -5,7 +5,6 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// See [`super::record::Record`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecordV1 {
     Origin { made_ms: u64 },
@@ -20,7 +19,6 @@ pub enum RecordV1 {
     InVain { key: KeyV1 },
 }
 
-/// See [`super::record::AttemptKey`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyV1 {
     pub generation: u64,
@@ -30,7 +28,6 @@ pub struct KeyV1 {
     pub attempt: u32,
 }
 
-/// See [`lockkeeper_core::plan::Target`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TargetV1 {
     Member(String),
@@ -39,7 +36,6 @@ pub enum TargetV1 {
     Maintenance(String),
 }
 
-/// See [`crate::host::Unit`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnitV1 {
     pub name: String,
@@ -48,7 +44,6 @@ pub struct UnitV1 {
     pub boot: String,
 }
 
-/// See [`super::record::Ending`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EndingV1 {
     Done {
@@ -65,7 +60,6 @@ pub enum EndingV1 {
     Dropped,
 }
 
-/// See [`lockkeeper_core::rollout::command::Verdict`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VerdictV1 {
     Untouched,

@@ -17,37 +17,23 @@ use std::{
 /// What one source says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Fragment {
-    /// See [`super::Settings::name`].
     pub name: Option<MemberName>,
-    /// See [`super::Settings::listen`].
     pub listen: Option<SocketAddr>,
-    /// See [`super::Settings::advertise`].
     pub advertise: Option<String>,
-    /// See [`super::Settings::data`].
     pub data: Option<PathBuf>,
-    /// See [`super::Settings::database_programs`].
     pub database_programs: Option<PathBuf>,
-    /// See [`super::Socket::path`].
     pub socket_path: Option<PathBuf>,
     /// See [`super::Socket::group`]; empty: root only.
     pub socket_group: Option<String>,
     /// See [`super::Settings::metrics`]; `Some(None)`: off.
     pub metrics: Option<Option<SocketAddr>>,
-    /// See [`super::Settings::traces`].
     pub otlp: Option<String>,
-    /// See [`super::Log::filter`].
     pub log_filter: Option<String>,
-    /// See [`super::Log::format`].
     pub log_format: Option<LogFormat>,
-    /// See [`super::Settings::allowed`].
     pub actions: Option<Vec<ActionKind>>,
-    /// See [`super::Machine::root`].
     pub machine_root: Option<PathBuf>,
-    /// See [`super::Machine::sources`].
     pub machine_sources: Option<Vec<MachineFact>>,
-    /// See [`super::Settings::isolation`].
     pub isolation: Option<Rules>,
-    /// See [`super::Settings::console`].
     pub console: Option<super::Console>,
     /// Keys that were there with a value that is none; they do not count as missing.
     pub faulty: BTreeSet<&'static str>,

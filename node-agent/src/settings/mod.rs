@@ -16,7 +16,6 @@ use crate::{isolation::Rules, platform::MachineFact};
 use lockkeeper_core::{fault::Report, ids::MemberName, plan::ActionKind};
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 
-/// This node, as the program relies on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// Its name in the cluster file.
@@ -25,7 +24,6 @@ pub struct Settings {
     pub listen: SocketAddr,
     /// `host:port` under which others reach it.
     pub advertise: String,
-    /// Everything it keeps.
     pub data: PathBuf,
     /// Where the client programs of databases are; empty: those of the server's version, or else those of the search path.
     pub database_programs: PathBuf,
@@ -40,7 +38,6 @@ pub struct Settings {
     pub machine: Machine,
     /// What a copy of it may still talk to.
     pub isolation: Rules,
-    /// How browsers reach it.
     pub console: Console,
 }
 
@@ -49,7 +46,6 @@ pub struct Settings {
 pub struct Machine {
     /// Where its `/sys`, `/etc` and `/var` begin; another place than `/` inside a container.
     pub root: PathBuf,
-    /// What is looked at.
     pub sources: BTreeSet<MachineFact>,
     /// Whether the list was written down: then a source that cannot be read refuses the enrolment.
     pub named: bool,

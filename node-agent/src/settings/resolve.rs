@@ -15,10 +15,8 @@ use std::{
 pub const PORT: u16 = 7440;
 /// Metrics, on loopback.
 pub const METRICS_PORT: u16 = 7441;
-/// Where an installed agent keeps its data.
 #[cfg(unix)]
 pub const DATA: &str = "/var/lib/lockkeeper";
-/// Where an installed agent keeps its data.
 #[cfg(windows)]
 pub const DATA: &str = r"C:\ProgramData\Lockkeeper\data";
 /// Where operators on this host find it.
@@ -27,10 +25,8 @@ pub const SOCKET: &str = "/run/lockkeeper/agent.sock";
 /// Where operators on this host find it.
 #[cfg(windows)]
 pub const SOCKET: &str = r"\\.\pipe\lockkeeper";
-/// Its settings.
 #[cfg(unix)]
 pub const FILE: &str = "/etc/lockkeeper/agent.toml";
-/// Its settings.
 #[cfg(windows)]
 pub const FILE: &str = r"C:\ProgramData\Lockkeeper\agent.toml";
 /// Whose members are operators.

@@ -39,7 +39,6 @@ pub struct AttemptFacts {
     pub cancelled: bool,
 }
 
-/// What is being done now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptStage {
     /// Check token and local policy, journal the beginning.
@@ -79,22 +78,18 @@ pub enum AttemptStage {
     Close,
     /// Tell the group that this attempt was not even begun.
     Refuse(Failure),
-    /// Nothing is left to do.
     Over,
 }
 
-/// What came of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptEvent {
     /// The record is durable.
     Journalled,
     /// Fence or local policy forbid it.
     Refused(Failure),
-    /// The pre-check's answer.
     Saw(Precheck),
     /// The group was told (`true`), or did not answer.
     Told(bool),
-    /// The wait is over.
     Rested,
     /// The intent is committed.
     ChangeRecorded,
@@ -109,7 +104,6 @@ pub enum AttemptEvent {
     Late,
     /// The host came back from acting or adopting.
     Performed(Result<(), Failure>),
-    /// The post-check's answer.
     Proof(Postcheck),
     /// The host came back from ending the unit.
     Killed(Result<(), Failure>),
@@ -217,7 +211,6 @@ impl AttemptStage {
         }
     }
 
-    /// The stage's word, for logs and tables.
     pub const fn word(&self) -> &'static str {
         match self {
             AttemptStage::Begin => "begin",
@@ -244,7 +237,6 @@ impl AttemptStage {
 }
 
 impl AttemptEvent {
-    /// The event's word, for logs and tables.
     pub const fn word(&self) -> &'static str {
         match self {
             AttemptEvent::Journalled => "journalled",

@@ -16,7 +16,6 @@ use lockkeeper_core::{
 };
 use std::sync::Arc;
 
-/// Settles one open attempt.
 pub async fn settle(context: Arc<Context>, key: AttemptKey) -> Result<(), TaskError> {
     let (_, view) = context.ask().await;
     let assignment = context.assignment(&view, &key).or_else(|| rebuild(&view.state, &key, &context));

@@ -29,7 +29,6 @@ pub struct GroupClient {
     limit: usize,
 }
 
-/// What a peer says to a claim of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Claimed {
     /// Nobody lives under it, as far as the peer sees.
@@ -161,7 +160,6 @@ impl GroupClient {
     }
 }
 
-/// What is answered to a sign of life.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct BeatAnswer {
     /// Digest of the host facts the other side holds; when it differs they are sent whole.
@@ -177,7 +175,6 @@ pub struct BeatAnswer {
     pub roster_json: String,
 }
 
-/// A sign of life, see [`GroupClient::beat`].
 #[derive(Debug, Clone, Default)]
 pub struct GroupBeat {
     pub member: String,

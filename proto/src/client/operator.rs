@@ -110,7 +110,6 @@ pub struct ConsolePass {
     pub public_url: String,
 }
 
-/// An operator's new certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issued {
     pub chain: Vec<Vec<u8>>,
@@ -310,7 +309,6 @@ impl OperatorClient {
         answer(&self.0.clone().restore(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
-    /// Lets a failed step be tried again.
     pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         let request = timed(OperatorRetryRequest { request_id: id, step }, CALL_DEADLINE);
         answer(&self.0.clone().retry(request).await?.into_inner())
@@ -347,7 +345,6 @@ impl OperatorClient {
         answer(&self.0.clone().approve_rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
-    /// Takes a rollout back.
     pub async fn rollback(
         &self,
         request_id: String,
@@ -361,7 +358,6 @@ impl OperatorClient {
         answer(&self.0.clone().rollback(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
-    /// Ends the exclusion of a member.
     pub async fn include(&self, id: String, member: String, reason: String) -> Result<ChangeAnswer, Status> {
         let message = OperatorNameRequest { request_id: id, name: member, reason };
         answer(&self.0.clone().include(timed(message, CALL_DEADLINE)).await?.into_inner())
@@ -384,7 +380,6 @@ impl OperatorClient {
         answer(&self.0.clone().accept_change(request).await?.into_inner())
     }
 
-    /// Puts a cluster file into force.
     pub async fn cluster_apply(
         &self,
         id: String,
@@ -408,7 +403,6 @@ impl OperatorClient {
         Ok((reply.token, reply.expires_ms))
     }
 
-    /// Has an operator's certificate issued.
     pub async fn issue(
         &self,
         id: String,

@@ -15,7 +15,6 @@ use tokio::sync::watch;
 pub struct View {
     /// The state; shared, never changed in place.
     pub state: Arc<State>,
-    /// Up to which log index.
     pub applied: LogIndex,
     /// Whose knowledge it is.
     pub source: Option<MemberName>,
@@ -27,7 +26,6 @@ pub struct View {
     pub quorum: bool,
 }
 
-/// A command on its way to the leader.
 #[derive(Debug, Clone)]
 pub struct Proposal {
     /// Makes a repetition harmless.
@@ -54,7 +52,6 @@ pub enum GroupError {
     Refused(String),
 }
 
-/// What an agent needs of its group.
 #[async_trait]
 pub trait Group: Send + Sync + 'static {
     /// The latest view this node has; changes with every applied entry. May be stale.

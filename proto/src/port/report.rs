@@ -7,7 +7,6 @@ use lockkeeper_core::time::BootTime;
 pub struct HostReport {
     /// JSON of the host facts; empty before the first look.
     pub facts_json: String,
-    /// Its digest.
     pub digest: String,
     /// When it was observed, on this node's boot clock.
     pub at: BootTime,

@@ -99,12 +99,10 @@ pub fn lifetime(der: &[u8]) -> Option<Lifetime> {
     })
 }
 
-/// The URI that names a node.
 pub fn node_uri(cluster: &ClusterId, name: &MemberName, incarnation: Incarnation) -> String {
     format!("spiffe://{cluster}/node/{name}/{incarnation}")
 }
 
-/// The URI that names an operator.
 pub fn operator_uri(cluster: &ClusterId, name: &ActorName) -> String {
     format!("spiffe://{cluster}/operator/{name}")
 }

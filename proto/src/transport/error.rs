@@ -18,13 +18,10 @@ pub enum TransportError {
     /// The peer wants a certificate and got none.
     #[error("LK4001: no certificate was presented; everything but enrolment needs one")]
     NoCertificate,
-    /// The chain does not lead to a root we trust.
     #[error("LK4002: the peer's certificate was not issued by this cluster's authority")]
     UnknownIssuer,
-    /// `notAfter` has passed.
     #[error("LK4003: the peer's certificate has expired")]
     Expired,
-    /// `notBefore` lies ahead.
     #[error("LK4004: the peer's certificate is not valid yet; compare the clocks of both machines")]
     NotYetValid,
     #[error("LK4005: the certificate of {who} is revoked")]
@@ -47,7 +44,6 @@ pub enum TransportError {
     /// A limit of the accept loop is reached.
     #[error("LK4011: too many {what} at once (limit {limit})")]
     TooMany { what: &'static str, limit: usize },
-    /// No TCP or unix connection.
     #[error("LK4012: cannot connect to {address}")]
     Connect {
         address: String,
@@ -94,12 +90,10 @@ pub enum TransportError {
     Ended { reason: &'static str },
 }
 
-/// Why a peer refused our certificate, as its TLS alert tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateRefusal {
     #[error("none was presented")]
     Missing,
-    /// It has expired, by the peer's clock.
     #[error("it has expired")]
     Expired,
     #[error("it is revoked")]

@@ -29,11 +29,8 @@ use super::tls::Tls;
 pub struct ListenLimits {
     /// Whole handshake.
     pub handshake: Duration,
-    /// Handshakes at once.
     pub handshakes: usize,
-    /// Handshakes at once from one address.
     pub handshakes_per_source: usize,
-    /// Authenticated connections at once.
     pub connections: usize,
     /// How long an authenticated connection may live. The server asks for its end before.
     pub lifetime: Duration,
@@ -41,7 +38,6 @@ pub struct ListenLimits {
     pub joining: usize,
     /// How long a connection without identity, or for renewal, may live.
     pub joining_lifetime: Duration,
-    /// Connections for renewal at once.
     pub renewing: usize,
     /// Connections of browsers without a certificate at once.
     pub guests: usize,

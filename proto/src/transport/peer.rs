@@ -15,7 +15,6 @@ use super::error::TransportError;
 pub enum PeerIdentity {
     /// An agent of a cluster, by its node certificate.
     Node {
-        /// The cluster that issued the certificate.
         cluster: ClusterId,
         /// Name in the cluster file.
         name: MemberName,
@@ -24,7 +23,6 @@ pub enum PeerIdentity {
     },
     /// A person or script, by an operator certificate.
     Operator {
-        /// The cluster that issued the certificate.
         cluster: ClusterId,
         /// For the audit.
         name: ActorName,
@@ -59,7 +57,6 @@ pub struct PeerInfo {
 /// Whom a caller wants to reach. Every variant demands a node of the caller's own cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExpectedPeer {
-    /// Any of them.
     AnyNode,
     /// This member, whatever its incarnation.
     Member(MemberName),
@@ -67,7 +64,6 @@ pub enum ExpectedPeer {
     Node(MemberName, Incarnation),
 }
 
-/// The node behind a request, see [`node`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodePeer<'a> {
     /// Its cluster; the transport has checked that it is ours.

@@ -38,7 +38,6 @@ impl Revocations {
         self.removed.insert(name);
     }
 
-    /// Revokes every certificate of an operator.
     pub fn revoke_operator(&mut self, name: ActorName) {
         self.operators.insert(name);
     }

@@ -31,5 +31,4 @@ pub fn renewing_server() -> Server {
     joining_server()
 }
 
-/// Why a server ended.
 pub type ServeError = tonic::transport::Error;

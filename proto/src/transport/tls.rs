@@ -96,12 +96,10 @@ impl Tls {
         self.site.load_full()
     }
 
-    /// Who we are.
     pub fn subject(&self) -> Subject {
         self.current.load().subject.clone()
     }
 
-    /// From when to when our own certificate counts.
     pub fn lifetime(&self) -> Lifetime {
         self.current.load().lifetime
     }

@@ -38,7 +38,6 @@ impl TraceParent {
         carrier.0.map(Self)
     }
 
-    /// Reads the text form; none if it is not one.
     pub fn parse(text: &str) -> Option<Self> {
         // The propagator also takes shorter ids and guesses; what we store and send is exact.
         let widths: Vec<usize> = text.split('-').map(str::len).collect();

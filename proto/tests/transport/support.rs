@@ -239,7 +239,6 @@ impl Drop for Port {
     }
 }
 
-/// One call on `channel`.
 pub async fn who(channel: Channel) -> Result<String, Status> {
     call(channel, WHO).await
 }

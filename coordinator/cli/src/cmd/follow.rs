@@ -77,7 +77,6 @@ pub async fn follow(
 pub enum Until {
     /// Until it ends or halts.
     End,
-    /// Also until it has nothing to do before its start time.
     Staged,
 }
 

@@ -96,7 +96,6 @@ pub async fn submit(context: &Context, session: &Session, file: &str) -> Result<
     Ok(reply::applied(context, answer, Exit::Rejected).map(drop))
 }
 
-/// `lockkeeper plan withdraw`.
 pub async fn withdraw(context: &Context, reason: &str) -> Result<Exit, CliError> {
     let session = context.session()?;
     let Some(pending) = open(&session).await? else {

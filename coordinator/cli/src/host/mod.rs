@@ -180,7 +180,6 @@ pub struct HostFacts {
     pub machine: String,
     /// The kinds of package that it takes.
     pub takes: Vec<PackageKind>,
-    /// Whether systemd runs it.
     pub systemd: bool,
 }
 

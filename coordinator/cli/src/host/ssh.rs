@@ -32,7 +32,6 @@ const ANSWER_MAX: u64 = 256 << 20;
 /// For ssh to end once its input has.
 const END_WITHIN: Duration = Duration::from_secs(10);
 
-/// A package of this release.
 pub struct Package {
     pub kind: PackageKind,
     pub bytes: Vec<u8>,

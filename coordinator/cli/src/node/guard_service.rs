@@ -15,7 +15,6 @@ use std::{
 use tracing::{error, warn};
 use windows_service::service::ServiceStartType;
 
-/// What the service manager calls it.
 pub const NAME: &str = "lockkeeper-guard";
 /// Long enough for whoever waits for it to see it run. A start within this time is not asked about again.
 const RUNS_FOR: Duration = Duration::from_secs(5);

@@ -30,7 +30,6 @@ use windows_service::{
     service_manager::{ServiceManager, ServiceManagerAccess},
 };
 
-/// What the service manager calls it.
 pub const NAME: &str = "lockkeeper";
 /// As in a unit of systemd: it begins again soon after it failed.
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -224,7 +223,6 @@ fn serve(arguments: Vec<OsString>) {
     tell(ServiceState::Stopped, ended.unwrap_or(Exit::Error).code().into());
 }
 
-/// Says that the agent runs.
 pub fn ready() {
     tell(ServiceState::Running, 0);
 }

@@ -22,7 +22,6 @@ impl Live {
         Self { block }
     }
 
-    /// Replaces the block.
     pub fn show(&self, lines: &[String]) {
         self.block.set_message(lines.join("\n"));
     }
@@ -32,7 +31,6 @@ impl Live {
         self.block.println(text);
     }
 
-    /// Takes the block away.
     pub fn clear(&self) {
         self.block.finish_and_clear();
     }

@@ -3,12 +3,10 @@
 use jiff::{Timestamp, tz::TimeZone};
 pub use lockkeeper_core::time::{running, span};
 
-/// When something is shown, and in which time zone.
 #[derive(Debug, Clone)]
 pub struct Moment {
     /// Milliseconds since 1970.
     pub now: u64,
-    /// Of the person who reads.
     pub zone: TimeZone,
 }
 

@@ -27,7 +27,6 @@ const ORDER: [&str; 2] = ["Wants=lockkeeper-guard-%n", "After=lockkeeper-guard-%
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuardCommand {
     pub program: String,
-    /// This node's settings.
     pub settings: String,
 }
 

@@ -125,7 +125,6 @@ pub fn update(systemd: &Systemd) -> Vec<Result<String, CliError>> {
     .collect()
 }
 
-/// Answers what was done, for people.
 pub fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
     systemd.needed()?;
     // Of a unit that is gone the drop-in is still there.

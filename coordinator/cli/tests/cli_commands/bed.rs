@@ -82,7 +82,6 @@ impl Ran {
     }
 }
 
-/// One test's world.
 pub struct Bed {
     pub home: TempDir,
     /// Bound and never listened at: an agent that allows its address to be reused listens beside them, nobody else is
@@ -195,7 +194,6 @@ pub async fn until(stream: &mut (impl tokio::io::AsyncRead + Unpin), wanted: &st
     text
 }
 
-/// Waits until something holds.
 pub async fn eventually(holds: impl Fn() -> bool) {
     let waiting = async {
         while !holds() {
@@ -217,7 +215,6 @@ fn now() -> LogTime {
     LogTime(u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap())
 }
 
-/// A cluster's authority.
 pub struct Authority {
     pub cluster: ClusterId,
     pub issuing: IssuingCa,

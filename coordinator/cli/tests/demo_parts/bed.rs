@@ -16,7 +16,6 @@ pub struct Bed {
     dir: tempfile::TempDir,
 }
 
-/// A running part.
 pub struct Part {
     child: Child,
 }
@@ -27,7 +26,6 @@ impl From<Child> for Part {
     }
 }
 
-/// An HTTP answer.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,

@@ -11,7 +11,6 @@ use std::{
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
 
-/// An agent that this test started.
 pub struct Agent(Child);
 
 impl Agent {

@@ -31,7 +31,6 @@ pub struct AppLog {
 pub enum AppEventKind {
     /// The process runs and has passed the schema guard; it is warming up.
     Start,
-    /// It answers.
     Ready,
     /// The schema guard said no; the process ends.
     Refused,
@@ -49,7 +48,6 @@ pub enum AppEventKind {
     UpgradeNoop,
     /// Misuse was found; there is a row in `corruption`.
     Corrupt,
-    /// Something else broke.
     Failed,
 }
 
@@ -65,7 +63,6 @@ struct Line<'a> {
 }
 
 impl AppLog {
-    /// Reads the release and opens the log.
     pub fn open(installed: &AppInstallation) -> anyhow::Result<Self> {
         // A directory: the same command line is given to whichever member is elected to migrate.
         let log = match installed.log.is_dir() {

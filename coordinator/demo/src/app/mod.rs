@@ -66,7 +66,6 @@ pub struct AppInstallation {
 }
 
 impl AppCommand {
-    /// Runs it to its end.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         match self {
             AppCommand::Serve(args) => serve::run(&args),

@@ -42,7 +42,6 @@ impl Draft {
         }
     }
 
-    /// The title as sent.
     pub fn title(&self) -> &str {
         &self.title
     }

@@ -13,7 +13,6 @@ pub const FULL: u8 = RISE + FALL - 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Admin {
-    /// Takes what comes.
     Ready,
     /// Takes nothing and is not checked.
     Maint,
@@ -36,9 +35,7 @@ impl Admin {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Op {
-    /// Nothing goes there.
     Down,
-    /// It can answer.
     Up,
 }
 
@@ -55,14 +52,15 @@ impl Op {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckResult {
     /// 2xx or 3xx.
-    Passed { status: u16 },
+    Passed {
+        status: u16,
+    },
     /// Another status.
-    Status { status: u16 },
-    /// No connection.
+    Status {
+        status: u16,
+    },
     Refused,
-    /// Connected, and no answer in time.
     TimedOut,
-    /// Something that is no HTTP answer.
     Invalid,
 }
 

@@ -10,7 +10,6 @@ pub enum LogLine<'a> {
     Request(LoggedRequest<'a>),
     /// A server's admin or op state changed; one line for each server at the start.
     State(State<'a>),
-    /// A runtime command was answered.
     Command {
         /// When, Unix milliseconds.
         at: u64,
@@ -20,14 +19,12 @@ pub enum LogLine<'a> {
     },
 }
 
-/// A request as the balancer saw it.
 #[derive(Debug, Serialize)]
 pub struct LoggedRequest<'a> {
     /// Its head was read, Unix milliseconds.
     pub start: u64,
     /// Its answer was handed back.
     pub end: u64,
-    /// The client's port.
     pub client: u16,
     pub method: &'a str,
     pub path: &'a str,
@@ -48,13 +45,11 @@ pub enum BalancerFault {
     NoServer,
     /// The server took no connection; nothing was sent.
     Connect,
-    /// The server's answer did not come in time.
     TimedOut,
     /// The server ended the connection before its answer was whole.
     Broken,
     /// `shutdown sessions server` ended it.
     Shutdown,
-    /// The request itself was refused.
     BadRequest,
 }
 

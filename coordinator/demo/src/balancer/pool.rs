@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServerIndex(pub usize);
 
-/// A server with its counters.
 #[derive(Debug)]
 pub struct PoolServer {
     /// Its name; also its cookie.
@@ -126,7 +125,6 @@ impl Pool {
         pool
     }
 
-    /// Every server, in order.
     pub fn servers(&self) -> &[PoolServer] {
         &self.servers
     }
@@ -135,7 +133,6 @@ impl Pool {
         self.servers.iter().position(|server| server.name.as_str() == name).map(ServerIndex)
     }
 
-    /// Requests that found no server.
     pub fn refused(&self) -> u64 {
         self.refused
     }
@@ -180,7 +177,6 @@ impl Pool {
         Some(ServerIndex(place))
     }
 
-    /// A picked request has ended.
     pub fn done(&mut self, place: ServerIndex) {
         self.change(place, |server| server.sessions.down());
     }
@@ -190,17 +186,14 @@ impl Pool {
         self.change(place, |server| server.connections.up());
     }
 
-    /// It was closed.
     pub fn disconnected(&mut self, place: ServerIndex) {
         self.change(place, |server| server.connections.down());
     }
 
-    /// Counts a request that got no connection.
     pub fn count_connect_error(&mut self, place: ServerIndex) {
         self.change(place, |server| server.connect_errors += 1);
     }
 
-    /// Counts a request that got no whole answer.
     pub fn count_response_error(&mut self, place: ServerIndex) {
         self.change(place, |server| server.response_errors += 1);
     }

@@ -18,10 +18,8 @@ pub struct User {
     jar: Mutex<Option<String>>,
 }
 
-/// What is asked for.
 #[derive(Debug, Clone)]
 pub struct UserRequest {
-    /// GET or POST.
     pub method: Method,
     pub path: String,
     /// The body; empty for GET.

@@ -24,7 +24,6 @@ pub struct AuditRow {
 pub struct Live {
     pub file: String,
     pub schema: i64,
-    /// Who did what.
     pub audit: Vec<AuditRow>,
     pub corruption: Vec<String>,
 }

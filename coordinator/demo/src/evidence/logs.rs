@@ -42,7 +42,6 @@ impl ServerState {
     }
 }
 
-/// A request the balancer answered.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct BalancerRequest {
     /// Its head was read, Unix milliseconds.
@@ -58,12 +57,10 @@ pub fn app_events(path: &Path) -> anyhow::Result<Vec<AppEvent>> {
     lines(path, |_| true)
 }
 
-/// The balancer's log: changes of servers.
 pub fn balancer_states(path: &Path) -> anyhow::Result<Vec<ServerState>> {
     lines(path, |event| event == "state")
 }
 
-/// The balancer's log: requests.
 pub fn balancer_requests(path: &Path) -> anyhow::Result<Vec<BalancerRequest>> {
     lines(path, |event| event == "request")
 }

@@ -18,7 +18,6 @@ use anyhow::Context as _;
 use lockkeeper_core::{ids::MemberName, plan::Plan, view::RolloutView};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything the invariants look at.
 #[derive(Debug)]
 pub struct Evidence {
     /// The approved plan, from its file.

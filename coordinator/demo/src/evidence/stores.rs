@@ -19,7 +19,6 @@ use tokio::sync::watch;
 /// Besides the last one, every so manieth index is compared: a digest is over the whole state, some 100 KiB of JSON.
 const EVERY: u64 = 8;
 
-/// What the store of one agent holds.
 #[derive(Debug, Clone)]
 pub struct Replayed {
     /// The state's digest at some indexes.

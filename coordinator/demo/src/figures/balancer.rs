@@ -11,7 +11,6 @@ pub struct StateChange {
     /// When, Unix milliseconds.
     pub at: u64,
     pub server: MemberName,
-    /// Whether it takes requests without a cookie.
     pub takes_new: bool,
 }
 

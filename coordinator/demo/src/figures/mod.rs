@@ -32,7 +32,6 @@ pub struct Figures {
     pub database: Database,
     /// What each member did when, in the order of their names.
     pub lanes: Vec<Lane>,
-    /// The client's log as a whole.
     pub client: Summary,
 }
 
@@ -53,7 +52,6 @@ pub fn of(keep: &Path) -> anyhow::Result<Figures> {
     })
 }
 
-/// Prints [`of`] as JSON.
 pub fn print(keep: &Path) -> anyhow::Result<ExitCode> {
     serde_json::to_writer_pretty(std::io::stdout(), &of(keep)?).context("cannot write to stdout")?;
     Ok(ExitCode::SUCCESS)

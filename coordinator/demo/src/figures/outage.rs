@@ -6,7 +6,6 @@ use lockkeeper_core::ids::MemberName;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The client's requests, counted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Requests {
     pub total: u64,
@@ -31,7 +30,6 @@ impl Window {
     }
 }
 
-/// The outages between `from` and `to`.
 pub fn windows(changes: &[StateChange], from: u64, to: u64) -> Vec<Window> {
     let mut taking: BTreeMap<&MemberName, bool> = BTreeMap::new();
     let mut windows = Vec::new();

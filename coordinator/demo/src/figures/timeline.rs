@@ -14,9 +14,7 @@ pub enum Phase {
     InBalancer,
     /// Runs, took requests and takes no new ones.
     Draining,
-    /// Does not run.
     Stopped,
-    /// Its migration runs.
     Upgrading,
     /// Started and not ready.
     Starting,
@@ -56,7 +54,6 @@ pub struct Segment {
     pub from: u64,
     /// To when.
     pub to: u64,
-    /// Doing what.
     pub phase: Phase,
 }
 

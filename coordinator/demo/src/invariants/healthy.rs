@@ -22,7 +22,6 @@ struct Recorded {
     to: u64,
 }
 
-/// A fresh copy, to be changed.
 pub fn evidence() -> Evidence {
     let recorded: Recorded = serde_json::from_str(include_str!("healthy.json")).unwrap();
     let Recorded { plan, rollout, apps, servers, passed, requests, audit, from, to } = recorded;

@@ -22,7 +22,6 @@ struct Invariant {
     check: fn(&Evidence) -> Vec<String>,
 }
 
-/// What was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CheckedInvariants {
     pub checked: usize,

@@ -110,7 +110,6 @@ impl Backend {
             .map(|line| line.words().map(|word| word.trim_matches('"')).collect())
     }
 
-    /// All backends of a configuration.
     pub fn all(files: &[String]) -> impl Iterator<Item = Self> {
         let mut sections: Vec<(Line, Self)> = Vec::new();
         for line in lines(files) {

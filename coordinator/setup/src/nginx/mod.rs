@@ -12,11 +12,9 @@ pub use plain::{Conversion, Replacement};
 use std::{collections::BTreeSet, ops::Range};
 pub use syntax::{Directive, parse};
 
-/// An `upstream` block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upstream {
     pub name: String,
-    /// The file that holds the block.
     pub file: String,
     /// Its servers, also those of included files.
     pub servers: Vec<UpstreamServer>,
@@ -27,13 +25,9 @@ pub struct Upstream {
 pub struct UpstreamServer {
     /// As it is written.
     pub address: String,
-    /// Whether it has the parameter `down`.
     pub down: bool,
-    /// Whether it has the parameter `backup`.
     pub backup: bool,
-    /// The file that holds the line.
     pub file: String,
-    /// Its place in that file.
     pub span: Range<usize>,
 }
 
@@ -68,7 +62,6 @@ pub fn servers(text: &str) -> Vec<UpstreamServer> {
     parse(text).iter().filter_map(|directive| UpstreamServer::of("", directive)).collect()
 }
 
-/// Every upstream in the output of `nginx -T`.
 pub fn upstreams(dump: &str) -> Vec<Upstream> {
     Configuration::read(dump).upstreams()
 }

@@ -7,7 +7,6 @@ use super::{Configuration, Directive, File, edit, passes_to, with_port};
 use serde::{Deserialize, Serialize};
 use std::{cmp::Reverse, collections::BTreeMap};
 
-/// One changed piece of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
     pub file: String,

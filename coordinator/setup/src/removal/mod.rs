@@ -17,7 +17,6 @@ use std::{
     fmt,
 };
 
-/// What Lockkeeper has on one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traces {
     pub record: BTreeSet<RecordEntry>,
@@ -33,18 +32,15 @@ pub struct Traces {
     pub releases: Vec<String>,
     /// Paths that are never removed, each with the reason.
     pub kept: Vec<(Why, String)>,
-    /// What its agent says.
     pub agent: AgentSeen,
 }
 
-/// What Lockkeeper has on one database server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerSeen {
     /// See [`lockkeeper_core::leftovers::FencingServer::name`].
     pub name: String,
     /// The host that reached it.
     pub asked_on: Option<MemberName>,
-    /// Why none did.
     pub error: Option<String>,
     /// The statements that remove the fencing table, temporary logins and scratch databases.
     pub statements: Vec<String>,
@@ -66,11 +62,9 @@ pub struct RemovalSite {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Why {
-    /// It is a backup.
     Backup,
     /// It may be the only copy of the site's files.
     SiteFiles,
-    /// It is on a database server.
     Database,
     /// Setup did not create it, as far as is known.
     NotFromSetup,
@@ -87,7 +81,6 @@ pub struct KeptItem {
     pub what: String,
 }
 
-/// One thing to do on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemovalAction {
     /// Add to the record what a later run could no longer find out.
@@ -99,7 +92,6 @@ pub enum RemovalAction {
     CleanServer(String, Vec<String>),
     /// Remove the releases or notes in this directory.
     Releases(String),
-    /// Remove the agent's own files.
     Data,
     /// Remove the record, and Lockkeeper's directories if they are empty.
     Record,

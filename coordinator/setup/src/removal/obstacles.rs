@@ -16,9 +16,7 @@ use std::collections::BTreeSet;
 /// What the agent of one host says. An agent that is stopped says nothing but what its guard would decide.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSeen {
-    /// The cluster that it belongs to.
     pub cluster: Option<String>,
-    /// The agents of that cluster.
     pub agents: BTreeSet<String>,
     /// The rollout that has not ended.
     pub rollout: Option<u64>,
@@ -26,7 +24,6 @@ pub struct AgentSeen {
     pub trial: bool,
     /// Why `lockkeeper agent removable` says no.
     pub needed: Option<String>,
-    /// What `doctor` finds.
     pub findings: Vec<Finding>,
 }
 

@@ -34,7 +34,6 @@ pub enum RecordEntry {
     Login(Family, u16),
     /// The same on the server in the container that this name leads to.
     ServiceLogin(Family, String),
-    /// A removal has begun.
     RemovalBegun,
     /// It needs the database no more, so the login may be gone.
     DatabaseDone,
@@ -107,7 +106,6 @@ impl RecordEntry {
         }
     }
 
-    /// The thing that it stands for, for people.
     pub fn describe(&self) -> String {
         match self {
             Self::Secret(name) => format!("/etc/lockkeeper/secrets/{name}"),

@@ -20,9 +20,7 @@ use super::request::CertificateRequest;
 /// A request to become a node, checked in form. Whether the token allows it is the group's decision.
 #[derive(Debug, Clone)]
 pub struct JoinAsk {
-    /// The cluster the token was made for.
     pub cluster: ClusterId,
-    /// The member the token was made for.
     pub member: MemberName,
     /// Hash of the token's secret. The secret itself ends at the service.
     pub token: Digest,
@@ -54,7 +52,6 @@ pub struct Admitted {
     pub peers: Vec<EnrolledPeer>,
 }
 
-/// A node that is already there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnrolledPeer {
     pub member: MemberName,

@@ -29,7 +29,6 @@ use super::request::CertificateRequest;
 pub struct RenewAsk {
     pub member: MemberName,
     pub incarnation: Incarnation,
-    /// The next key.
     pub request: CertificateRequest,
 }
 
@@ -37,7 +36,6 @@ pub struct RenewAsk {
 #[derive(Debug, Clone)]
 pub struct PersonAsk {
     pub name: ActorName,
-    /// The role that it was issued with.
     pub role: Role,
     pub serial: Serial,
     /// From when to when it counted.

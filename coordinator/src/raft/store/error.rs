@@ -9,18 +9,12 @@ use std::path::PathBuf;
 pub enum StoreError {
     /// There is no store. A node whose identity says it had one must not vote with an empty one.
     #[error("there is no store at {}", path.display())]
-    Missing {
-        /// Where it should be.
-        path: PathBuf,
-    },
+    Missing { path: PathBuf },
     /// Creation was interrupted before the store had an owner; it can be created again.
     #[error("the store was never finished: it has no owner")]
     Unfinished,
     #[error("there is a store already, of node {} in cluster {}", found.node, found.cluster)]
-    AlreadyThere {
-        /// Whose.
-        found: Box<Marker>,
-    },
+    AlreadyThere { found: Box<Marker> },
     /// Written by a newer build.
     #[error("the store has format {found}, this build reads up to {supported}")]
     Newer { found: u32, supported: u32 },
@@ -31,7 +25,6 @@ pub enum StoreError {
     InUse,
     #[error("the store is damaged: {what}")]
     Damaged {
-        /// Which record.
         what: String,
         /// What is wrong with it, where a record could not be read.
         #[source]

@@ -15,7 +15,6 @@ use std::path::Path;
 /// Everything one node's store holds, read without Raft, network or quorum.
 #[derive(Debug, Clone)]
 pub struct Offline {
-    /// Whose store it is.
     pub marker: Marker,
     /// The highest term the node has voted in.
     pub term: Term,
@@ -29,7 +28,6 @@ pub struct Offline {
     pub(super) entries: Vec<WireEntry>,
 }
 
-/// How far a log is replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upto {
     /// What the node knew to be committed: true for certain, perhaps a little old.

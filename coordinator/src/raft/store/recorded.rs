@@ -25,9 +25,6 @@ impl Recorded {
 
 impl Store {
     /// What the open store holds up to `upto`, which must be committed.
-    ///
-    /// # Errors
-    /// When the store cannot be read or is damaged.
     pub fn recorded(&self, upto: LogIndex) -> io::Result<Recorded> {
         let snapshot = self.get_snapshot()?;
         let snapshot = snapshot.and_then(|(meta, state)| Some((meta.last_log?.index, state)));

@@ -28,7 +28,6 @@ impl Tail {
         self.bytes += bytes;
     }
 
-    /// The index of the first entry held, if any.
     pub fn first(&self) -> Option<u64> {
         self.held.front().map(|held| held.entry.log_id.index)
     }

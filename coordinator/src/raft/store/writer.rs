@@ -46,7 +46,6 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Runs `work` on the open database.
     pub fn with<T>(&self, work: impl FnOnce(&Database) -> Result<T, redb::Error>) -> io::Result<T> {
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         let database = database.as_ref().ok_or_else(closed)?;

@@ -13,10 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
 
-/// How one node reaches another.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Way {
-    /// As it should.
     #[default]
     Open,
     /// Nothing comes back and nothing is refused, like a firewall that drops or a peer that is frozen. Connections
@@ -73,7 +71,6 @@ impl Valves {
     }
 }
 
-/// Dials for one node.
 pub struct ValveDialer {
     from: NodeId,
     valves: Valves,

@@ -34,7 +34,6 @@ const AGENT_ASKED: Millis = Millis::from_secs(3);
 /// How often a lost drain (by a reload, or by somebody) is set again before that is called a fight.
 const SET_AGAIN_MAX: u32 = 5;
 
-/// How a server was taken out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Drained {
     /// Sessions ended by force at the named deadline.

@@ -55,10 +55,8 @@ pub type Entries = BTreeMap<BalancerName, BalancerSpec>;
 /// One backend, upstream or pool. The methods without a default are all that a simple kind needs.
 #[async_trait]
 pub trait Balancer: Any + Send + Sync {
-    /// What the balancer says of a server now.
     async fn read(&self, server: &str) -> Result<ServerReading, Failure>;
 
-    /// Sets a server's state and reads it back.
     async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure>;
 
     /// How often it is asked while something is awaited.
@@ -171,7 +169,6 @@ impl dyn Balancer {
     }
 }
 
-/// What [`Balancer::check`] found.
 #[derive(Debug, Default)]
 pub struct BalancerCheck {
     /// The servers of [`all_servers`] in their order, if the balancer knows their addresses.

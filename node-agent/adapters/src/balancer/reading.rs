@@ -25,7 +25,6 @@ impl Admin {
         }
     }
 
-    /// Reads a captured word.
     pub fn parse(word: &str) -> Result<Self, Failure> {
         match word {
             "ready" => Ok(Admin::Ready),
@@ -46,7 +45,6 @@ impl std::fmt::Display for Admin {
 /// What the balancer itself says of a server, in one reading.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerReading {
-    /// What it was told.
     pub admin: Admin,
     /// HAProxy's bits behind that, and behind `away`.
     pub admin_bits: u32,

@@ -35,7 +35,6 @@ static SOURCE: OnceLock<Source> = OnceLock::new();
 /// The last answer of systemd: the unit, when, and its account.
 static REMEMBERED: Mutex<Option<(String, Instant, Option<Identity>)>> = Mutex::new(None);
 
-/// Who runs a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunAs {
     #[default]

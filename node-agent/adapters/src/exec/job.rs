@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 /// One command to run, all placeholders filled. Not `Debug`: it may hold a secret.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Job {
-    /// [`FORM`].
     pub form: u32,
     pub argv: Vec<String>,
     /// The environment beside the search path and the mark.
@@ -41,7 +40,6 @@ pub struct Job {
     /// For a sandbox: the services that its health check names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<Service>,
-    /// Who runs it.
     #[serde(default)]
     pub run_as: RunAs,
     /// A file that only root reads. Another account gets a copy of its own.

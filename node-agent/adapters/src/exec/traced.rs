@@ -18,7 +18,6 @@ pub(crate) struct Call {
     /// Without links. For a script, this is its interpreter.
     pub executable: PathBuf,
     pub argv: Vec<String>,
-    /// The working directory.
     pub directory: PathBuf,
 }
 

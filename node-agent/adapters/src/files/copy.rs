@@ -77,7 +77,6 @@ pub fn look(step: &CopyFiles) -> Result<Copy, Failure> {
     Ok(seal::difference_of_copy(&note(to), &seal, to)?.map_or(Copy::Same(seal.tree), Copy::Different))
 }
 
-/// Refuses where there is nothing to copy from.
 pub fn has_original(step: &CopyFiles) -> Result<(), Failure> {
     let from = Path::new(&step.from);
     if from.is_dir() {
@@ -193,7 +192,6 @@ fn is_damaged(unread: &Failure) -> bool {
     unread.code == HostCode::SpoolDamaged.as_str()
 }
 
-/// What is there is not what was copied.
 pub fn differs(step: &CopyFiles, found: &str) -> Failure {
     HostCode::ReleaseDiffers.failure(format!("{} is not a copy of {}: {found}", step.to, step.from))
 }

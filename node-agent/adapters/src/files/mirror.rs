@@ -52,7 +52,6 @@ pub(super) enum Original {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// Files that it copied.
     pub copied: u64,
     /// Their size.
     pub bytes: u64,

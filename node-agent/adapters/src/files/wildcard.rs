@@ -16,7 +16,6 @@ fn escaped(pattern: &str) -> String {
     pattern.split('*').map(Pattern::escape).collect::<Vec<_>>().join("*")
 }
 
-/// Whether the path has a wildcard.
 pub fn is_pattern(path: &Path) -> bool {
     path.to_string_lossy().contains('*')
 }

@@ -20,7 +20,6 @@ const PRIORITY: i64 = -300;
 /// Default-deny, both ways, but for loopback and these.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Isolation {
-    /// The exceptions.
     pub allow: BTreeSet<Allowed>,
 }
 

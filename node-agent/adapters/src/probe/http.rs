@@ -8,7 +8,6 @@ use crate::{
 use lockkeeper_core::{output::quoted, step::action::Https, time::Millis};
 use std::collections::BTreeMap;
 
-/// What the answer must be.
 #[derive(Debug, Clone, Copy)]
 pub struct Wanted<'a> {
     pub status: u16,

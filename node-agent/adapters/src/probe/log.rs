@@ -28,17 +28,13 @@ const COMPRESSED_MAX: u64 = 4 * SCAN_MAX;
 /// So many of the newest compressed files are tried. An application may roll several logs over at one start.
 const COMPRESSED_TRIED: usize = 8;
 
-/// Where a log stood.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mark {
-    /// The file was not there.
     Absent,
     /// This file, this long.
     At {
-        /// Its device.
         device: u64,
-        /// Its inode.
         inode: u64,
         /// Its length in bytes.
         length: u64,
@@ -54,7 +50,6 @@ pub enum Mark {
 const BEFORE: u64 = 512;
 
 impl Mark {
-    /// Marks the log as it is now.
     pub fn of(path: &Path) -> io::Result<Self> {
         if wildcard::is_pattern(path) && !path.exists() {
             let marks = wildcard::files(path)?.into_iter().map(|file| Ok((file.clone(), Self::of(&file)?)));

@@ -24,7 +24,6 @@ use std::{collections::BTreeMap, sync::Arc};
 /// What one look saw. Only `Passed` is a proof.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeResult {
-    /// As it shall be.
     Passed(String),
     /// Something else, or nothing.
     Missed(String),
@@ -36,7 +35,6 @@ pub enum ProbeResult {
 pub struct Surroundings<'a> {
     /// Fills placeholders.
     pub values: &'a Values,
-    /// Databases by name.
     pub databases: &'a BTreeMap<DatabaseName, Arc<dyn DatabaseAdapter>>,
     /// Where each log stood when the attempt (or its application) began.
     pub marks: &'a BTreeMap<String, log::Mark>,

@@ -53,7 +53,6 @@ pub struct SettleProgress {
 pub enum Finding {
     /// Held for the whole time; what the last round saw, one line a probe.
     Settled(String),
-    /// Not yet, and why.
     NotYet(String),
     /// A probe can never pass any more.
     Never(Failure),

@@ -16,7 +16,6 @@ use lockkeeper_core::{
 use lockkeeper_database::backup::set::BackupSet;
 use std::{fs, io, path::Path};
 
-/// What is at the place of a leftover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FoundLeftover {
     Gone,

@@ -131,7 +131,6 @@ pub fn kept(release: &Release) -> Result<(), Failure> {
     kept.map_err(|error| HostCode::NotStaged.failure(format!("release {} is gone: {error}", release.version)))
 }
 
-/// The digest of the staged release.
 pub fn digest(release: &Release) -> Option<String> {
     staged_digest(&Held::open(release))
 }

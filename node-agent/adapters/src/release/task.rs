@@ -62,7 +62,6 @@ pub struct RoundTrip {
     /// The agent's data directory, as the sandbox shows it.
     pub data_dir: PathBuf,
     pub member: MemberName,
-    /// The version in use.
     pub from: Version,
     /// A release directory to copy first.
     pub stage: Option<StageRelease>,

@@ -51,7 +51,6 @@ pub struct Examined {
     /// With the statuses of both releases.
     pub pages: Vec<PageStatus>,
     pub smoke: Option<Result<(), Failure>>,
-    /// What it printed.
     pub smoke_output: String,
     /// Whether the health check failed without the database.
     pub needs_database: Option<bool>,

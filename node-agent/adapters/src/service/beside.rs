@@ -32,7 +32,6 @@ const TICKS: u64 = 100;
 #[derive(Debug, Clone)]
 pub struct Beside {
     pub settings: HostSettings,
-    /// How it is worked.
     pub action: ServiceAction,
     /// The cluster's databases, whose places commands may name.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,

@@ -54,7 +54,6 @@ pub struct About {
 pub struct StartRecord {
     /// Form of this file; 1.
     pub form: u32,
-    /// Its leader.
     pub leader: ProcessIdentity,
     /// Value of [`SERVICE_MARK`].
     pub mark: String,

@@ -27,7 +27,6 @@ use std::{
     time::Duration,
 };
 
-/// One member's application on this host.
 #[derive(Debug, Clone)]
 pub struct ProcessService {
     program: PathBuf,
@@ -42,7 +41,6 @@ pub struct Start<'a> {
     pub written: &'a CommandSpec,
     /// Where its output is appended; empty: nowhere.
     pub log: &'a str,
-    /// The version it shall be.
     pub version: &'a Version,
     /// Who starts it, for the record.
     pub attempt: &'a str,
@@ -57,7 +55,6 @@ impl ProcessService {
         Self { program: program.to_owned(), record }
     }
 
-    /// The record of the last start.
     pub fn record(&self) -> Result<Option<StartRecord>, SpoolError> {
         read_json(&self.record)
     }

@@ -22,7 +22,6 @@ impl Signal {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// Nothing was there.
     WasGone,
     /// It went after SIGTERM.
     Terminated,

@@ -4,7 +4,6 @@
 #[cfg(unix)]
 pub(crate) const NICE: i32 = 10;
 
-/// Of a program that is started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
     /// The agent's own: somebody may be waiting for it.

@@ -137,7 +137,6 @@ pub(super) fn writing_to(pipes: &[PathBuf]) -> Vec<Process> {
 }
 
 impl ProcessIdentity {
-    /// Whether this very process lives.
     pub fn lives(&self) -> bool {
         boot_id().is_ok_and(|boot| boot == self.boot)
             && process(self.pid).is_some_and(|p| p.started == self.started)

@@ -32,10 +32,8 @@ pub enum End {
     Refuted(Failure),
 }
 
-/// What a runner leaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunResult {
-    /// [`FORM`].
     pub form: u32,
     pub end: End,
     /// The last bytes of its standard output.

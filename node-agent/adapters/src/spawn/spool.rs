@@ -23,7 +23,6 @@ pub enum SpoolError {
     Damaged { path: PathBuf, why: String },
 }
 
-/// The claim on a unit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Claim {

@@ -24,7 +24,6 @@ impl Tail {
         Self { extra, ..Self::default() }
     }
 
-    /// Takes more bytes and forgets the oldest.
     pub fn push(&mut self, more: &[u8]) {
         self.bytes.extend(more);
         while self.bytes.len() > TAIL_MAX + self.extra {

@@ -23,7 +23,6 @@ fn mysql() -> &'static str {
 /// The administrator of the server on this host that has this port.
 #[derive(Debug, Clone)]
 pub struct Administrator {
-    /// Its protocol.
     pub family: Family,
     pub port: u16,
     /// Its socket, or of PostgreSQL the directory of that, if it is not the client's usual one.
@@ -141,7 +140,6 @@ impl Administrator {
             .await
     }
 
-    /// Who is logged in.
     pub async fn sessions(&self) -> Survey {
         let session = |row: &String| {
             let [client, user, database] =
@@ -222,7 +220,6 @@ async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Resu
         .await
 }
 
-/// Asks the application's database.
 pub async fn ask(questions: &Questions) -> Survey {
     let Questions { family, port, service, name, sql, login } = questions;
     let rows = match login {

@@ -12,13 +12,7 @@ pub struct Manager {
 #[derive(Debug)]
 pub enum ManagerError {
     NotStarted(io::Error),
-    /// It failed.
-    Failed {
-        /// Its arguments.
-        asked: String,
-        /// Its message.
-        text: String,
-    },
+    Failed { asked: String, text: String },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

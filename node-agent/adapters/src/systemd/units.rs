@@ -34,7 +34,6 @@ async fn running(units: &[String]) -> Result<Vec<String>, Failure> {
     Ok(shown.iter().filter(|unit| !is_off(unit)).map(|unit| unit.text("Id").to_owned()).collect())
 }
 
-/// Asks systemd.
 pub async fn state(units: &[String]) -> ServiceState {
     let seen = async {
         let own = loaded(units).await?;

@@ -45,7 +45,6 @@ pub struct Products<'a> {
     pub notes: Notes<'a>,
 }
 
-/// What is to be installed, and from where.
 #[derive(Debug)]
 pub struct Order<'a> {
     /// The release that the server shall have.
@@ -70,7 +69,6 @@ pub struct Order<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InstallerOutcome {
-    /// The release is installed.
     Done,
     /// The same, and the server has to be restarted.
     Restart,

@@ -44,7 +44,6 @@ pub fn member() -> MemberName {
     MemberName::new("n1").unwrap()
 }
 
-/// A command with everything else ordinary.
 pub fn command(argv: &[&str]) -> CommandSpec {
     CommandSpec {
         argv: argv.iter().map(|a| (*a).to_owned()).collect(),

@@ -41,7 +41,6 @@ pub trait Checks: Reach {
     async fn try_out(&self, found: &Self::Found, restores: bool) -> Vec<(&'static str, Answer<String>)>;
 }
 
-/// What else an engine shows.
 #[async_trait]
 pub trait Shows: Reach {
     /// The writable instance, as the migrating node finds it with only its own `login`.

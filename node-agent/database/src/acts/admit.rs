@@ -26,7 +26,6 @@ pub struct MigrationLogin<'h> {
     pub writers: &'h BTreeSet<String>,
 }
 
-/// How an engine creates the migration's login.
 #[async_trait]
 pub trait Admits: Closes {
     /// Refuses if the rights that come with the database would let the migration lift the lockout.

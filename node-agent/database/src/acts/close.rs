@@ -13,7 +13,6 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use std::collections::BTreeSet;
 
-/// How an engine removes the migration's login.
 #[async_trait]
 pub trait Closes: Writes {
     /// Keeps it out from now on, if this group made it.

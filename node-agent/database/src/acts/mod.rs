@@ -92,7 +92,6 @@ pub trait Dialect: Send + Sync + 'static {
     /// Where the server's log stands, if it tells.
     const POSITION: &'static str;
     const VERSION: &'static str;
-    /// How the migration's password is verified.
     const VERIFIER: Verifier;
     /// The commands that `doctor` prints for a lockout; none where it does not look for one.
     const REPAIR: Option<Repair> = None;
@@ -170,7 +169,6 @@ pub trait Acting: Send + Sync {
 #[async_trait]
 pub trait Reach: Send + Sync {
     type Found: Reached;
-    /// An act on it.
     type Act<'f>: Acting;
 
     /// Logs in, and refuses an unusable database. Also returns why instances that could become the primary do not answer.

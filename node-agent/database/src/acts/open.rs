@@ -27,7 +27,6 @@ pub struct RevokedAccess {
     pub given: String,
 }
 
-/// How an engine restores the access that its lockout revoked.
 #[async_trait]
 pub trait Opens: Writes {
     /// Looks what is to be given back, and what of it is missing.

@@ -15,7 +15,6 @@ use lockkeeper_core::{
     observe::LockoutFacts,
 };
 
-/// How an engine words these commands.
 pub struct Repair {
     /// Removes the temporary login of an attempt.
     pub remove_login: fn(&DatabaseSpec, &GrantRow, &str) -> String,

@@ -16,7 +16,6 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::{StepValue, action::DatabaseAction};
 
-/// How an engine lets a set take the live database's place.
 #[async_trait]
 pub trait Swaps: Copies {
     /// Does it, proof included, and writes it down by a [`Restoring`]. An earlier life may have crashed anywhere in it. It calls
@@ -66,7 +65,6 @@ pub trait Swaps: Copies {
 pub struct Restoring<'f, A: Reach + 'f> {
     /// Holds the lock.
     pub act: A::Act<'f>,
-    /// The lockout row to be written to the fencing table.
     pub lockout: LockoutRow,
 }
 

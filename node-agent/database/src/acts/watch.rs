@@ -12,7 +12,6 @@ use lockkeeper_core::{plan::StepValue, rollout::other_writes::OtherWrites};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A watch that has begun.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SessionWatch {
@@ -24,13 +23,11 @@ pub struct SessionWatch {
     pub switched_on: BTreeSet<String>,
 }
 
-/// How an engine watches.
 #[async_trait]
 pub trait Watches: Reach {
     /// Those of `logins` that a watch would not cover. Changes nothing.
     async fn uncovered(&self, found: &Self::Found, logins: BTreeSet<String>) -> Answer<BTreeSet<String>>;
 
-    /// Begins to watch `logins`.
     async fn begin_watch(&self, act: &Self::Act<'_>, logins: BTreeSet<String>) -> Answer<SessionWatch>;
 
     /// Reverts what that has changed. It can be repeated.

@@ -38,7 +38,6 @@ impl RowChange {
     }
 }
 
-/// What a server tells of writes.
 #[async_trait]
 pub trait Writes: Watches {
     /// Equal texts: nothing was written in the database in between, as long as the server did not forget anything.

@@ -18,7 +18,6 @@ use std::{path::PathBuf, time::Duration};
 /// How long the content may be compared while a grant is closed, which everybody waits for. What takes longer stays unknown.
 pub(crate) const COMPARE_LIMIT: Duration = Duration::from_secs(120);
 
-/// Whether anything was written that stayed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
     /// No, and what says so.

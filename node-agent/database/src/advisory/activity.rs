@@ -33,7 +33,6 @@ pub enum CounterScope<'a> {
     Rows(&'a [String]),
 }
 
-/// What an engine shows of it.
 #[async_trait]
 pub trait Activity: Logins {
     /// Every session of the server but the one that asks.

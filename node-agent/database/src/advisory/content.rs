@@ -17,7 +17,6 @@ use async_trait::async_trait;
 use lockkeeper_core::inventory::{Fingerprinter, Inventory};
 use std::convert::identity;
 
-/// How an engine tells what a database is and holds.
 #[async_trait]
 pub trait Catalog: Protocol {
     /// What the session's database is made of.

@@ -73,9 +73,7 @@ pub trait FencingTable: Protocol {
 /// The server, with a session that may change accounts.
 pub struct AdminServer<E: Protocol> {
     pub session: AdvisorySession<E>,
-    /// How it was reached.
     pub instance: Instance,
-    /// The target's name.
     pub name: String,
     /// The server's name of its host, and its port.
     pub address: String,

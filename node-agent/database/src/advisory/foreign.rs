@@ -20,7 +20,6 @@ use lockkeeper_core::observe::ForeignLocks;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// How an engine is asked for tables of other tools.
 pub trait Tables: FencingTable {
     /// Tables of the session's database with when they were made; ends before the list of names.
     const TABLES: &'static str;

@@ -38,7 +38,6 @@ use logins::writers;
 use session::{AdvisorySession, Protocol, Purpose};
 use std::collections::BTreeSet;
 
-/// How an engine's people call things.
 pub struct Words {
     pub engine: &'static str,
     /// What a lockout disables, with its article.
@@ -49,10 +48,8 @@ pub struct Words {
     pub on: &'static str,
 }
 
-/// An engine, as the acts need it.
 #[async_trait]
 pub trait Engine: Activity + Catalog + Tables + Dialect {
-    /// For texts that people read.
     const WORDS: Words;
     /// The server's databases and ours: whoever can write there could lift the lockout.
     const RESERVED: &'static [&'static str];

@@ -13,7 +13,6 @@ use tokio::sync::Mutex;
 /// A row, all of whose columns are text.
 pub type Row = Vec<Option<String>>;
 
-/// Why a statement has no answer.
 #[derive(Debug)]
 pub enum Failed {
     /// The server said no: its error's number, and what that means to us.
@@ -22,7 +21,6 @@ pub enum Failed {
     Gone(Refusal),
 }
 
-/// How a server of the engine is spoken to.
 #[async_trait]
 pub trait Protocol: Sized + Send + Sync + 'static {
     /// A connection of the client library; dropping it ends it, and the server lets go of its locks.
@@ -71,7 +69,6 @@ impl<E: Protocol> AdvisorySession<E> {
         }
     }
 
-    /// Notes the version that the server reported.
     pub fn with_version(self, version: String) -> Self {
         Self { version, ..self }
     }

@@ -6,7 +6,6 @@ use lockkeeper_core::ids::{RolloutId, Token};
 pub struct FailedDatabase<'a> {
     /// The backup that took its place.
     pub set: &'a str,
-    /// The rollout that restored.
     pub rollout: RolloutId,
     /// The token of that restore.
     pub token: Token,

@@ -6,7 +6,6 @@ use lockkeeper_core::ids::{ClusterId, DatabaseName, Digest, RolloutId, Token};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 
-/// Version of the manifest's format.
 pub const FORMAT: u32 = 1;
 
 /// The key of [`Manifest::make`] under which a set names its copy on the database server.
@@ -18,7 +17,6 @@ pub const DUMP_OF: &str = "dump of";
 /// What is in a set, and of when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// [`FORMAT`].
     pub format: u32,
     pub set: String,
     /// The database, by its name in the cluster file.
@@ -102,7 +100,6 @@ impl BackupVerification {
 /// That the set was restored beside and found equal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupVerification {
-    /// [`FORMAT`].
     pub format: u32,
     /// BLAKE3 of the manifest it is about.
     pub manifest: Digest,

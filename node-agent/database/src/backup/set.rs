@@ -226,7 +226,6 @@ impl BackupSet {
         })
     }
 
-    /// Keeps the proof with the set.
     pub fn keep_proof(&self, proof: &BackupVerification) -> Answer<()> {
         write(&self.directory.join(PROOF), proof)
     }

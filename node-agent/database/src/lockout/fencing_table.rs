@@ -87,7 +87,6 @@ impl LockoutState {
     }
 }
 
-/// One migration attempt in the fencing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantRow {
     pub group: ClusterId,
@@ -102,7 +101,6 @@ pub struct GrantRow {
     pub file: String,
 }
 
-/// A group's lockout in the fencing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockoutRow {
     pub group: ClusterId,
@@ -153,7 +151,6 @@ impl FencingRows {
 /// Whether an act is new or was done by an earlier call with the same token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ActStatus {
-    /// To be done.
     New,
     /// The fencing table says that it was done; the actual state is still checked.
     Again,
@@ -172,7 +169,6 @@ impl FencingRows {
         self.lockouts.iter().find(|row| row.group == *group)
     }
 
-    /// The group's grant with this token.
     pub fn grant(&self, group: &ClusterId, token: Token) -> Option<&GrantRow> {
         self.grants.iter().find(|row| row.group == *group && row.token == token)
     }

@@ -3,13 +3,11 @@
 use lockkeeper_core::plan::action::SchemaProbe;
 use serde::{Deserialize, Serialize};
 
-/// What the schema's version says about the upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SchemaState {
     /// It reads as before. Most tools write it last, so this alone does not tell that nothing was done.
     AsBefore,
-    /// As it shall be.
     Finished,
     /// Neither; it is resumed or restored, never used.
     Touched,

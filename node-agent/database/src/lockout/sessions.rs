@@ -27,7 +27,6 @@ pub const SAMPLE_GAP: Duration = Duration::from_millis(200);
 /// unless it is inside an uninterruptible call.
 const KILL_ROUNDS: u32 = 100;
 
-/// The session list of one server.
 #[async_trait]
 pub trait Sessions: Sync {
     /// Every session that could work in `database`, but the one that asks.
@@ -103,9 +102,7 @@ impl fmt::Display for DatabaseSession {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionClass {
-    /// Lockkeeper's own.
     Ours,
-    /// Of the open migration attempt.
     Migration,
     /// Declared, and either unable to write or declared with host and program; or the provider's.
     Infrastructure(&'static str),
@@ -152,7 +149,6 @@ impl SessionClassifier<'_> {
         self.service == Some(&seen.login) || (self.migration_login.is_some() && seen.kind == AS_DEFINER)
     }
 
-    /// Classifies one session.
     pub fn standing(&self, seen: &DatabaseSession) -> SessionClass {
         let is_beyond = self.confined_to.is_some_and(|prefix| !seen.login.starts_with(prefix));
         if is_beyond || (seen.login == self.admin && seen.program == PROGRAM) {
@@ -238,7 +234,6 @@ pub async fn read(
     Ok(reading)
 }
 
-/// The refusal that names unknown clients.
 pub fn forgotten(database: &str, unknown_clients: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = unknown_clients.iter().map(ToString::to_string).collect();
     DatabaseCode::ForgottenNode

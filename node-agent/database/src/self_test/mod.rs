@@ -36,19 +36,14 @@ pub mod check {
     pub const PRIVILEGES: &str = "privileges";
     /// What killed runs left is removed.
     pub const LEFTOVERS: &str = "leftovers";
-    /// The scratch objects are created.
     pub const SCRATCH: &str = "scratch";
     /// Another login's session is found and ended, and a neighbour's is not.
     pub const END_SESSION: &str = "end-session";
-    /// The application is locked out.
     pub const LOCKOUT: &str = "lockout";
-    /// A backup is taken.
     pub const BACKUP: &str = "backup";
-    /// It is verified.
     pub const VERIFICATION: &str = "verification";
     /// A temporary login migrates, and is removed.
     pub const TEMPORARY_LOGIN: &str = "temporary-login";
-    /// The backup is restored.
     pub const RESTORE: &str = "restore";
     /// The application can work again.
     pub const UNLOCK: &str = "unlock";
@@ -58,7 +53,6 @@ pub mod check {
     pub const MERGE_REPLICATION: &str = "merge-replication";
     /// So is a transactional one.
     pub const TRANSACTIONAL_REPLICATION: &str = "transactional-replication";
-    /// Nothing is left.
     pub const CLEAN_UP: &str = "clean-up";
 }
 
@@ -72,7 +66,6 @@ pub struct Extras {
 }
 
 impl Extras {
-    /// The names of their checks.
     pub fn checks(self) -> Vec<&'static str> {
         let all = [
             (check::JOBS, self.jobs),

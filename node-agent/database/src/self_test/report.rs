@@ -21,7 +21,6 @@ pub fn left_behind(text: impl Into<String>) -> Failure {
 
 /// Whoever waits for a run.
 pub trait Observer: Send + Sync {
-    /// A check begins.
     fn begins(&self, _subject: &str, _check: &str) {}
 
     /// The run has to wait for another one.
@@ -73,7 +72,6 @@ pub struct Section {
 }
 
 impl Section {
-    /// How the check of this name ended, if there is one.
     pub fn outcome(&self, name: &str) -> Option<CheckOutcome> {
         self.checks.iter().find(|check| check.name == name).map(|check| check.outcome)
     }
@@ -104,7 +102,6 @@ impl<'o> Recorder<'o> {
         numbers.find(|number| number.contains('.')).unwrap_or_default().clone_into(&mut self.section.version);
     }
 
-    /// Notes the privileges that are missing.
     pub fn missing(&mut self, privileges: Vec<String>) {
         self.section.missing_privileges = privileges;
     }
@@ -144,7 +141,6 @@ impl<'o> Recorder<'o> {
         self.section.checks.push(Check { name, outcome, code, text, took_ms });
     }
 
-    /// Notes a check that does not run.
     pub fn skip(&mut self, name: &'static str, outcome: CheckOutcome, why: &str) {
         let text = why.to_owned();
         self.section.checks.push(Check { name, outcome, code: String::new(), text, took_ms: 0 });

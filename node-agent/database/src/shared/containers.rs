@@ -6,7 +6,6 @@ use lockkeeper_core::compose::service_at;
 use serde_json::Value;
 use std::{io, time::Duration};
 
-/// The daemon's socket.
 pub const SOCKET: &str = "/var/run/docker.sock";
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 

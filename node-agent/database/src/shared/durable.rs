@@ -54,7 +54,6 @@ pub fn sync_tree(path: &Path) -> io::Result<()> {
     files::sync_directory(path)
 }
 
-/// Removes a file; that it is not there is as good.
 pub fn remove_file_if_there(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -50,7 +50,6 @@ pub struct Login {
 }
 
 impl Login {
-    /// One that logs in as anybody does.
     pub const fn new(user: String, password: SecretString) -> Self {
         Self { user, password, without_event_triggers: false }
     }

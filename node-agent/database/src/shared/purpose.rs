@@ -20,11 +20,9 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(60);
 pub enum Purpose {
     /// Accounts and the fencing table are changed.
     FencingTable,
-    /// The catalog is read.
     Inspect,
     /// One of the operator's queries is asked.
     Value,
-    /// Whole tables are read.
     ReadAll,
     /// Databases are copied, made, filled, renamed and dropped.
     Restore,

@@ -13,7 +13,6 @@ pub enum DatabaseCode {
     StaleToken,
     /// Somebody unknown has a session and can write.
     ForgottenNode,
-    /// A prepared transaction waits in the database.
     PreparedTransaction,
     /// The fencing table knows this database at another location.
     TwinDatabase,
@@ -37,7 +36,6 @@ pub enum DatabaseCode {
     LoginName,
     /// The owner role could lift the lockout.
     MightyOwner,
-    /// An instance does not answer.
     Unreachable,
     /// There is not exactly one primary.
     Primary,
@@ -50,9 +48,7 @@ pub enum DatabaseCode {
     Program,
     /// A backup set is incomplete or altered.
     BackupDamaged,
-    /// The restored set differs from the live database.
     BackupDiffers,
-    /// Something was written after the backup was taken.
     WrittenSinceBackup,
     /// The place for backup sets cannot be used.
     BackupPlace,
@@ -74,11 +70,9 @@ pub enum DatabaseCode {
     NoCredential,
     /// The executor is the migrating node.
     ExecutorIsMigrating,
-    /// A login can connect despite the lockout.
     LockoutLeaks,
     /// A file of a backup set is shorter than it was.
     BackupTruncated,
-    /// A file of a backup set has other bytes.
     BackupAltered,
     /// Parts of two backup sets.
     BackupMixed,
@@ -310,11 +304,9 @@ impl std::fmt::Display for DatabaseCode {
 #[error("{} ({}): {text}", code.as_str(), code.word())]
 pub struct Refusal {
     pub code: DatabaseCode,
-    /// A sentence for the operator.
     pub text: String,
 }
 
-/// What the adapters answer inside.
 pub type Answer<T> = Result<T, Refusal>;
 
 impl From<Refusal> for Failure {

@@ -54,7 +54,6 @@ pub enum Arrivals {}
 
 #[cfg(windows)]
 impl Arrivals {
-    /// Refuses.
     pub fn bind(_at: std::path::PathBuf) -> std::io::Result<Self> {
         Err(std::io::ErrorKind::Unsupported.into())
     }

@@ -27,7 +27,6 @@ pub const BEGIN_WITHIN: Duration = Duration::from_secs(30);
 /// PostgreSQL's SQLSTATE for a full disk.
 pub const DISK_FULL: &str = "53100";
 
-/// From where to where.
 #[derive(Debug, Clone)]
 pub struct Route {
     pub instance: Instance,
@@ -46,14 +45,12 @@ pub struct Route {
 }
 
 impl Route {
-    /// See [`crate::TrialCopy::offer_tls`].
     pub fn offer_tls(&self, hosts: &[String]) -> Answer<String> {
         self.tls.certify(hosts).map_err(|error| {
             DatabaseCode::Secret.refuse(format!("the trial's TLS certificate cannot be made: {error}"))
         })
     }
 
-    /// See [`crate::TrialCopy::admit_application`].
     pub fn admit_application(&self) {
         self.admits_application.store(true, Ordering::Relaxed);
         for noted in [&self.refused.why, &self.refused.last_error] {
@@ -84,7 +81,6 @@ impl Route {
     }
 }
 
-/// See [`Route::refused`].
 #[derive(Debug, Clone, Default)]
 pub struct RelayRefusals {
     why: Arc<Mutex<Option<String>>>,

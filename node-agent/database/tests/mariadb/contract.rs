@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, process:
 
 pub type Adapter = lockkeeper_database::engines::mariadb::MariaDb;
 
-/// What the lockout takes.
 pub const TAKEN: &str = r#"{"logins":["app@%","reporting@%"]}"#;
 pub const LOGINS: &str = "app,lockkeeper,other,reporting,root";
 pub const LOGINS_LOCKED_OUT: &str = "lockkeeper,other,root";

@@ -73,7 +73,6 @@ impl Bed {
         }
     }
 
-    /// The adapter of one member's agent.
     pub fn adapter(&self, member: &str) -> Postgres {
         self.adapter_for(member, self.spec.clone())
     }

@@ -22,7 +22,6 @@ pub struct LogIn {
     pub text: String,
 }
 
-/// Who answers the connections.
 pub trait Script: Send + Sync + 'static {
     /// The new session's id, or the number of the error that refuses it.
     fn log_in(&self, asked: &LogIn) -> Result<u32, u32>;
@@ -30,7 +29,6 @@ pub trait Script: Send + Sync + 'static {
     /// Answers a batch of a session that is `inside` a database.
     fn answer(&self, session: u32, inside: &str, sql: &str) -> Reply;
 
-    /// The session's connection has ended.
     fn log_out(&self, _session: u32) {}
 }
 

@@ -55,7 +55,6 @@ impl Shelf {
         self.databases.keys().map(String::as_str).collect::<Vec<_>>().join(",")
     }
 
-    /// The application writes.
     pub fn write(&mut self, database: &str, content: &str) {
         self.databases.get_mut(database).unwrap().content = content.into();
     }

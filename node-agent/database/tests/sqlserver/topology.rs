@@ -132,7 +132,6 @@ impl Topology {
         Self { group: Some(group), ..Self::default() }
     }
 
-    /// The application writes a row at the publisher.
     pub fn write(&mut self) {
         self.updates += 1;
         *if self.made.contains("subscription") { &mut self.pending } else { &mut self.lost } += 1;

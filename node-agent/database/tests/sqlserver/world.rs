@@ -18,7 +18,6 @@ pub fn heard() -> Vec<String> {
 pub enum Reply {
     /// Rows of texts.
     Rows(Vec<Vec<String>>),
-    /// An error's number.
     Error(u32),
     /// None: the connection ends.
     Gone,
@@ -58,7 +57,6 @@ pub struct World {
     pub accounts: Vec<String>,
     /// Schemas that the upgrade's tool made, each with the rights that others have in it.
     pub schemas: BTreeMap<String, Vec<String>>,
-    /// Databases and backups.
     pub shelf: Shelf,
     /// Its replication, jobs and availability group.
     pub topology: Option<super::topology::Seat>,
@@ -83,7 +81,6 @@ impl World {
         self.uses.extend(databases.iter().map(|database| (id.to_owned(), (*database).to_owned())));
     }
 
-    /// Ids of the sessions that are there.
     pub fn session_ids(&self) -> String {
         self.sessions.iter().map(|row| row[0].as_str()).collect::<Vec<_>>().join(",")
     }

@@ -15,7 +15,6 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// What a test does when a check begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Then {
     Continue,
@@ -74,7 +73,6 @@ pub async fn with_extras(
     Some(section)
 }
 
-/// A run that nobody disturbs.
 pub async fn run(spec: &DatabaseSpec, bin: PathBuf) -> Section {
     watched(spec, bin, |_| Then::Continue).await.unwrap()
 }
@@ -84,7 +82,6 @@ pub fn at(check: &'static str, then: Then) -> impl Fn(&str) -> Then {
     move |begun| if begun == check { then } else { Then::Continue }
 }
 
-/// The names of the checks that ended so.
 pub fn with(section: &Section, outcome: CheckOutcome) -> Vec<&'static str> {
     section.checks.iter().filter(|check| check.outcome == outcome).map(|check| check.name).collect()
 }

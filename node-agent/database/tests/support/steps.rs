@@ -260,7 +260,6 @@ pub fn offered(refusal: &Failure) -> Vec<String> {
     serde_json::from_str(list).unwrap()
 }
 
-/// The probe of a rollout from 23 to 26.
 pub fn probe() -> SchemaProbe {
     SchemaProbe { query: SCHEMA.into(), before: "23".into(), after: "26".into(), may_stay: false }
 }

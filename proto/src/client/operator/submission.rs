@@ -16,7 +16,6 @@ impl OperatorClient {
         Ok(self.0.clone().pending(request).await?.into_inner().json)
     }
 
-    /// Withdraws or rejects the submitted plan.
     pub async fn withdraw(
         &self,
         request_id: String,

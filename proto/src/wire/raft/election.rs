@@ -10,7 +10,6 @@ use lockkeeper_core::ids::NodeId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Vote {
     pub term: Term,
-    /// Who wants to lead.
     pub node: NodeId,
     /// Whether a majority granted it.
     pub committed: bool,
@@ -19,9 +18,7 @@ pub struct Vote {
 /// Asks for a vote, or (as a pre-vote) whether one would be given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VoteRequest {
-    /// The claim.
     pub vote: Vote,
-    /// The candidate's last entry.
     pub last_log: Option<LogId>,
     /// Set when the leader itself asked for this election, so its lease does not stand in the way.
     pub leadership_transfer: bool,
@@ -32,7 +29,6 @@ pub struct VoteResponse {
     /// The voter's vote after the request.
     pub vote: Vote,
     pub granted: bool,
-    /// The voter's last entry.
     pub last_log: Option<LogId>,
 }
 
@@ -41,7 +37,6 @@ pub struct VoteResponse {
 pub struct TransferRequest {
     /// The leader's vote.
     pub from_leader: Vote,
-    /// Who shall take over.
     pub to: NodeId,
     /// What the successor must have on disk.
     pub last_log: Option<LogId>,
@@ -52,12 +47,7 @@ pub enum TransferResponse {
     /// It stands for election now.
     Accepted,
     /// It follows another leader.
-    VoteChanged {
-        /// The vote in the request.
-        expected: Vote,
-        /// The receiver's vote.
-        actual: Vote,
-    },
+    VoteChanged { expected: Vote, actual: Vote },
     /// It lacks entries.
     LogNotFlushed {
         /// The leader's last entry.

@@ -20,11 +20,9 @@ impl fmt::Display for Term {
 /// Names one entry for ever: who proposed it as leader, and where it stands. Compared in this order of fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogId {
-    /// The leader's term.
     pub term: Term,
     /// The leader.
     pub node: NodeId,
-    /// Position in the log.
     pub index: LogIndex,
 }
 

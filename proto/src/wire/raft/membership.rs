@@ -16,7 +16,6 @@ pub struct Seat {
     pub incarnation: Incarnation,
 }
 
-/// Voters and learners at one point of the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Membership {
     /// One set of voters, or two while they are being changed: then a majority of each is needed.

@@ -11,14 +11,12 @@ use bytes::Bytes;
 /// Bytes of a BLAKE3 digest.
 const DIGEST_LEN: usize = 32;
 
-/// What a snapshot stands for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// The last entry the state contains.
     pub last_log: Option<LogId>,
     /// The entry that made [`Self::membership`].
     pub membership_log: Option<LogId>,
-    /// The membership as of the snapshot.
     pub membership: Membership,
 }
 

@@ -32,7 +32,6 @@ pub enum AnswerError {
     /// It has servers by SRV records, and this host is in none of them now.
     #[error("no SRV record of {0:?} now")]
     NoRecord(String),
-    /// A column is missing or not a number.
     #[error("column {column:?} of {table:?}: found {found:?}")]
     Column { table: &'static str, column: &'static str, found: String },
 }

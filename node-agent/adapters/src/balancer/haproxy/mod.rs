@@ -100,7 +100,6 @@ impl Haproxy {
         self.ask(&format!("show servers state {}", self.backend)).await
     }
 
-    /// What the balancer says of a server now.
     pub async fn read(&self, server: &str) -> Result<ServerReading, Failure> {
         let reading = self.read_all(&[server]).await?.pop();
         reading.ok_or_else(|| self.not_read(&AnswerError::NoServer(server.to_owned())))
@@ -209,7 +208,6 @@ impl Haproxy {
         &self.backend
     }
 
-    /// For how long the process that answers has run.
     pub async fn uptime(&self) -> Result<Millis, Failure> {
         let seconds = answer::uptime(&self.ask("show info").await?)
             .map_err(|error| HostCode::BalancerAnswer.failure(format!("{}: {error}", self.place())))?;
@@ -224,7 +222,6 @@ impl Haproxy {
         answer::Stat::read(&self.ask(&format!("show stat {id} 6 -1")).await?).map_err(not_read)
     }
 
-    /// A line of `show info`.
     pub async fn info(&self, key: &str) -> Result<String, Failure> {
         Ok(answer::info(&self.ask("show info").await?, key).to_owned())
     }
@@ -251,7 +248,6 @@ impl Haproxy {
         self.command(&format!("set maxconn server {} {limit}", self.target(server).await?)).await
     }
 
-    /// Sets a server's state and reads it back.
     pub async fn set(&self, server: &str, admin: Admin) -> Result<ServerReading, Failure> {
         self.command(&format!("set server {} state {admin}", self.target(server).await?)).await?;
         let reading = self.read(server).await?;

@@ -27,7 +27,6 @@ pub struct HealthFileEntry {
     pub config: u64,
     /// The application's address.
     pub server: String,
-    /// Where the responder listens.
     pub port: u16,
     /// The application's own check; empty: it must accept a connection.
     pub path: String,

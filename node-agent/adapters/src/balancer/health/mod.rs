@@ -55,7 +55,6 @@ impl ResponderReport {
 /// The health URLs of one balancer's members.
 #[derive(Debug, Clone, Copy)]
 pub struct HealthUrls {
-    /// Where each responder listens.
     pub port: u16,
 }
 

@@ -41,7 +41,6 @@ pub struct Saved {
 }
 
 impl Saved {
-    /// The present settings of a balancer.
     pub async fn of(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<Self, Failure> {
         let states = spec
             .maintenance

@@ -38,7 +38,6 @@ pub type Order = Option<(Token, bool)>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NlbSettings {
-    /// The cluster's address.
     pub cluster: String,
     /// This host, as in `servers`.
     pub server: String,
@@ -46,7 +45,6 @@ pub struct NlbSettings {
     pub port: u16,
     /// After this time a drain ends the connections that are left.
     pub drain_wait: Millis,
-    /// PowerShell.
     pub powershell: Vec<String>,
     /// Where the last finished order is noted.
     pub file: PathBuf,

@@ -33,7 +33,6 @@ struct Report {
     forced: bool,
 }
 
-/// The hosts of one NLB cluster.
 #[derive(Debug, Clone)]
 pub struct Nlb {
     pub port: u16,

@@ -54,7 +54,6 @@ pub struct MigrationFiles {
     site_files: PathBuf,
 }
 
-/// What to save for one attempt.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Saves {
     pub(crate) files: MigrationFiles,

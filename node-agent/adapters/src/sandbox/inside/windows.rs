@@ -3,7 +3,6 @@
 use super::Apart;
 use std::{io, path::Path};
 
-/// Refuses.
 pub fn enter(_dir: &Path) -> io::Result<Apart> {
     Err(io::ErrorKind::Unsupported.into())
 }
@@ -27,7 +26,6 @@ pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<Forwarders> {
 pub enum Services {}
 
 impl Services {
-    /// Refuses.
     pub async fn start(_apart: &Apart) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }

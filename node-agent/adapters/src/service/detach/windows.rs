@@ -7,17 +7,14 @@ use std::{io, path::Path};
 
 const WHY: &str = "on Windows an application is started as a service; name it under windows.services";
 
-/// Refuses.
 pub async fn start(_program: &Path, _application: &DetachedApplication) -> Result<(), Failure> {
     Err(HostCode::ServiceNotStarted.failure(WHY))
 }
 
-/// Refuses.
 pub fn detach() -> io::Result<()> {
     Err(io::Error::other(WHY))
 }
 
-/// Refuses.
 pub fn become_application() -> io::Result<()> {
     Err(io::Error::other(WHY))
 }

@@ -32,7 +32,6 @@ pub fn process(pid: u32) -> Option<Process> {
     seen(Some(pid), ProcessRefreshKind::nothing()).ok()?.process(Pid::from_u32(pid)).map(read)
 }
 
-/// Every process of the host.
 pub fn all() -> io::Result<Vec<Process>> {
     Ok(seen(None, ProcessRefreshKind::nothing())?.processes().values().map(read).collect())
 }

@@ -147,7 +147,6 @@ impl Guard {
     }
 }
 
-/// Opens the log that output is appended to.
 pub fn log(path: &str) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).open(path)
 }

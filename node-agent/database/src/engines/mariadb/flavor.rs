@@ -11,7 +11,6 @@ pub enum Flavor {
 }
 
 impl Flavor {
-    /// What the cluster file declares.
     pub fn declared(spec: &DatabaseSpec) -> Self {
         if spec.engine == Engine::Mysql { Self::MySql } else { Self::MariaDb }
     }
@@ -21,7 +20,6 @@ impl Flavor {
         if version.contains("MariaDB") { Self::MariaDb } else { Self::MySql }
     }
 
-    /// The value for this flavor.
     pub fn pick<T>(self, mariadb: T, mysql: T) -> T {
         match self {
             Self::MariaDb => mariadb,
@@ -29,12 +27,10 @@ impl Flavor {
         }
     }
 
-    /// The command-line client.
     pub fn client(self) -> &'static str {
         self.pick("mariadb", "mysql")
     }
 
-    /// The dump program.
     pub fn dumper(self) -> &'static str {
         self.pick("mariadb-dump", "mysqldump")
     }

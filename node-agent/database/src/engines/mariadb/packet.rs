@@ -23,7 +23,6 @@ pub const PASSWORD_WANTED: [u8; 2] = [1, 4];
 /// The fixed part of a client's first packet, in bytes. It begins with what the client can do.
 const FIXED: usize = 32;
 
-/// One packet.
 #[derive(Debug)]
 pub struct Packet {
     /// Its place in one exchange.
@@ -184,7 +183,6 @@ impl Hello {
         }
     }
 
-    /// As it is sent.
     pub fn bytes(&self) -> Vec<u8> {
         let database = self.database.as_ref().map(|name| [name, &[0][..]].concat()).unwrap_or_default();
         [&self.can.to_le_bytes()[..], &self.fixed, &self.user, &[0], &self.proof, &database, &self.rest]

@@ -1,6 +1,5 @@
 //! Names and literals inside statements, quoted for a session whose `sql_mode` reads backslashes, as it does by default.
 
-/// A name, quoted.
 pub fn name(text: &str) -> String {
     format!("`{}`", text.replace('`', "``"))
 }
@@ -10,7 +9,6 @@ pub fn pattern(text: &str) -> String {
     name(&text.replace('\\', "\\\\").replace('_', "\\_").replace('%', "\\%"))
 }
 
-/// A text literal.
 pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }

@@ -33,7 +33,6 @@ pub struct ApplicationTable {
     pub columns: Vec<Column>,
 }
 
-/// A column, as the server describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
@@ -47,7 +46,6 @@ pub struct Column {
     pub default: String,
 }
 
-/// Every table of a database, by name.
 pub async fn all(session: &MariadbSession, database: &str) -> Answer<Vec<ApplicationTable>> {
     let mut tables = BTreeMap::new();
     for [name, versioned] in session.texts(&sql::about(TABLES, database)).await? {

@@ -25,7 +25,6 @@ use lockkeeper_core::{
 use std::collections::BTreeSet;
 use tokio_postgres::{error::SqlState, types::ToSql};
 
-/// Name of the fencing table's database.
 pub const FENCING_DATABASE: &str = "lockkeeper";
 
 /// Databases that a new server has; one of them is needed to create the fencing database.

@@ -111,13 +111,10 @@ pub type Postgres = LoginAdapter<Pg>;
 
 /// The servers of a database as they were found, with one session on each.
 pub struct ConnectedServers {
-    /// The one that takes writes.
     primary: ServerSession,
-    /// Those that replay it.
     standbys: Vec<ServerSession>,
     /// Listed instances that did not answer.
     silent: Vec<String>,
-    /// Which database it is.
     place: DatabaseLocation,
     login: Login,
     /// Where a trial makes its copy instead of the primary, and who logs in there.

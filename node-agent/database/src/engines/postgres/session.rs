@@ -288,13 +288,11 @@ impl PostgresSession {
         Ok(())
     }
 
-    /// Begins a transaction, which [`PostgresSession::commit`] ends.
     pub async fn begin(&self) -> Answer<()> {
         self.begun.store(true, Ordering::Relaxed);
         self.run("begin").await
     }
 
-    /// Makes real what was done since [`PostgresSession::begin`].
     pub async fn commit(&self) -> Answer<()> {
         self.run("commit").await?;
         self.begun.store(false, Ordering::Relaxed);

@@ -1,6 +1,5 @@
 //! Names and literals inside statements that take no parameters.
 
-/// A name, quoted.
 pub fn name(text: &str) -> String {
     format!("\"{}\"", text.replace('"', "\"\""))
 }

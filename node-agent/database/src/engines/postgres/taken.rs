@@ -144,7 +144,6 @@ impl Taken {
         lent.chain(given).chain(template).collect::<Vec<_>>().join(" ")
     }
 
-    /// A few words for people.
     pub fn told(&self) -> String {
         let mut words = Vec::new();
         if let Some(connect) = &self.connect {

@@ -136,7 +136,6 @@ impl FencedWrite<'_> {
         )
     }
 
-    /// Writes the group's last effect.
     pub fn put_mark(&self, work: &Work, mark: Mark) -> Answer<()> {
         self.write(
             "insert into mark_1 (stem, grp, generation, idx, nonce, member) values (?1, ?2, ?3, ?4, ?5, ?6)

@@ -44,7 +44,6 @@ impl FromStr for Written {
 }
 
 impl Written {
-    /// Reads how far a file is written.
     pub fn read(file: &Path) -> Answer<Self> {
         let mut header = [0_u8; 100];
         let got = read_up_to(file, &mut header)?;

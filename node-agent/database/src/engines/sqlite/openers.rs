@@ -13,10 +13,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// One process that has a file open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Opener {
-    /// Its number.
     pub pid: u32,
     /// Its command line, cut short.
     pub program: String,

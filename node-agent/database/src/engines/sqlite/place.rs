@@ -31,7 +31,6 @@ impl DatabaseDir {
         self.directory.join(LINK)
     }
 
-    /// The database file that holds the fencing table.
     pub fn fencing_file(&self) -> PathBuf {
         self.directory.join("ledger.db")
     }
@@ -122,7 +121,6 @@ impl DatabaseDir {
     }
 }
 
-/// A path with something appended to its name.
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name: OsString = path.as_os_str().to_owned();
     name.push(suffix);

@@ -20,7 +20,6 @@ const RECEIPT: &str = "
 const PARTS: &str = "
     select name, physical_name from sys.master_files where database_id = db_id({literal}) order by file_id";
 
-/// A backup that is there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Medium {
     /// The file, as the server names it.
@@ -31,7 +30,6 @@ pub struct Medium {
     pub parts: Vec<DatabaseFile>,
 }
 
-/// A file of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseFile {
     /// What the database calls it.

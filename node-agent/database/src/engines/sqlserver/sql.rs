@@ -1,11 +1,9 @@
 //! Names, literals and the few statements that people type as well.
 
-/// A name, quoted.
 pub fn name(text: &str) -> String {
     format!("[{}]", text.replace(']', "]]"))
 }
 
-/// A text literal.
 pub fn literal(text: &str) -> String {
     format!("N'{}'", text.replace('\'', "''"))
 }

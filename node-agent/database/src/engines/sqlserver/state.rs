@@ -25,7 +25,6 @@ const IN_GROUP: &str = "belongs to an availability group";
 const IN_MEMORY: &str =
     "select convert(nvarchar(10), count(*)) from {database}.sys.filegroups where type = 'FX'";
 
-/// Whether the server has a database of this name.
 pub async fn exists(session: &SqlServerSession, database: &str) -> Answer<bool> {
     let there = format!("select case when db_id({}) is null then N'0' else N'1' end", literal(database));
     Ok(session.value(&there).await? == "1")

@@ -3,7 +3,6 @@
 
 use super::{Around, ForeignLock, Life, Tool, ToolTable, life, not_dead, writers};
 
-/// The table.
 pub const NAME: &str = "alf_bootstrap_lock";
 
 /// Its being there is the lock.

@@ -33,9 +33,7 @@ pub type NamedRow = Map<String, Value>;
 pub struct ToolTable {
     /// Its schema; empty where an engine has none.
     pub schema: String,
-    /// Its name.
     pub name: String,
-    /// Its columns.
     pub columns: Vec<String>,
     /// Its rows, at most [`ROWS`]; none were read of a mere marker.
     pub rows: Vec<NamedRow>,
@@ -71,7 +69,6 @@ pub enum AdvisoryLockKey {
     Two(i32, i32),
 }
 
-/// An advisory lock that is held.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advisory {
     pub key: AdvisoryLockKey,

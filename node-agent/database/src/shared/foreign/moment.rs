@@ -2,7 +2,6 @@
 
 use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 
-/// A point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     /// Seconds since 1970, of UTC if `zoned`, else of somebody's local time.

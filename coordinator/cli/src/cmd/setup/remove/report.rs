@@ -12,9 +12,7 @@ pub struct RemovalReport {
     #[serde(skip)]
     as_json: bool,
     cluster: String,
-    /// What was done, or would be.
     done: Vec<Done>,
-    /// What forbids the removal.
     blocked: BTreeSet<String>,
     left: BTreeSet<KeptItem>,
 }
@@ -70,7 +68,6 @@ impl RemovalReport {
         }
     }
 
-    /// What was done, or would be.
     pub fn done<'u>(
         &mut self,
         undos: impl IntoIterator<Item = &'u (MemberName, RemovalAction)>,

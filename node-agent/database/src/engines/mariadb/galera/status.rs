@@ -19,7 +19,6 @@ pub(super) const STARTED: &str = "
 pub struct Status {
     /// Where it was reached.
     pub address: String,
-    /// See [`server_id`].
     pub server: String,
     /// Its identity as a member, which changes when it restarts.
     pub member: String,
@@ -39,7 +38,6 @@ pub struct Status {
     pub port: u16,
     /// Sequence number of its last transaction.
     pub committed: u64,
-    /// See [`STARTED`].
     pub started: u64,
     pub read_only: bool,
     /// A setting with which changes would stay on this node.
