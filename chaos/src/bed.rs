@@ -26,7 +26,6 @@ use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 /// When a process that ended by itself is started again, as systemd does.
 const RESTART_MS: u64 = 400;
 
-/// What is counted of the driver's own doings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Machines whose journal lost bytes that were not synced.
@@ -35,15 +34,12 @@ pub struct Tally {
     pub store_lost: u32,
     /// Machines of whose unsynced bytes some survived.
     pub torn: u32,
-    /// Processes that ended by themselves.
     pub ended: u32,
 }
 
-/// Everything simulated.
 pub struct Bed {
     /// Virtual time.
     pub now: Now,
-    /// The outside.
     pub world: Shared,
     /// What is seen of the processes.
     pub watch: Watch,
@@ -51,9 +47,7 @@ pub struct Bed {
     pub people: People,
     /// What is turned meanwhile.
     pub knobs: Knobs,
-    /// The cluster.
     pub cluster: Arc<Cluster>,
-    /// What happened by the driver's doing.
     pub tally: Tally,
     /// Machines whose store lost bytes with its power, and when they came back.
     pub losses: Vec<(MemberName, u64)>,
@@ -67,15 +61,12 @@ pub struct Bed {
     steps: usize,
 }
 
-/// What a bed is made of.
 pub struct Make {
     /// Decides everything.
     pub seed: u64,
-    /// The cluster.
     pub cluster: Cluster,
     /// Snapshot figures.
     pub tuning: Tuning,
-    /// The outside.
     pub world: Shared,
     /// Longest delay of a message, ms.
     pub latency_max: u64,
@@ -127,7 +118,6 @@ impl Bed {
         }
     }
 
-    /// Starts all processes and people.
     pub fn start(&mut self) -> io::Result<()> {
         let names: Vec<_> = self.machines.keys().cloned().collect();
         for name in names {
@@ -143,12 +133,10 @@ impl Bed {
         Ok(())
     }
 
-    /// The machines with an agent.
     pub fn names(&self) -> impl Iterator<Item = &MemberName> {
         self.machines.keys()
     }
 
-    /// A machine.
     pub fn machine(&self, name: &MemberName) -> Option<&Machine> {
         self.machines.get(name)
     }
@@ -323,7 +311,6 @@ impl Bed {
         }
     }
 
-    /// The network between machines, to do things to.
     pub const fn net(&mut self) -> &mut Net {
         &mut self.net
     }

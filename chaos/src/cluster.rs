@@ -15,32 +15,25 @@ static PROFILE: std::sync::LazyLock<&str> =
 /// Members that the sample file wants in the balancer while a rollout is rolling.
 pub const CAPACITY_FLOOR: usize = 2;
 
-/// The group's id.
 pub const CLUSTER: &str = "sim";
 
-/// What a seed chooses of the cluster file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
-    /// Whether the database's host has an agent with a vote; without it two members work balancer and door.
+    /// Whether the database's host has an agent with a vote; without it two members manage the balancer and
+    /// the lockout.
     pub witness: bool,
     /// When a silent member counts as lost, s.
     pub lost_after: u64,
-    /// Failures that are tolerated.
     pub max_failures: u32,
-    /// How the vendor's tool changes the schema.
     pub tool: Tool,
     /// Whether the plan answers a lost upgrader by itself, with a restore where it must.
     pub regrants: bool,
-    /// What the rollout is about.
     pub story: Story,
 }
 
-/// A cluster of one shape.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// The group's id.
     pub id: ClusterId,
-    /// What its rollout is about.
     pub story: Story,
     /// The cluster file.
     pub text: String,
@@ -48,7 +41,6 @@ pub struct Cluster {
     pub profile: String,
     /// Members, in order.
     pub members: Vec<MemberName>,
-    /// Witnesses.
     pub witnesses: Vec<MemberName>,
     /// `host:port` -> machine.
     pub places: Arc<BTreeMap<String, String>>,

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 /// The longest time an echo comes after its proposal: longer than any time-out of the group.
 const LATEST_MS: u64 = 12_000;
 
-/// See the module.
 pub struct EchoGroup {
     inner: Arc<dyn Group>,
     knobs: Knobs,
@@ -22,7 +21,6 @@ pub struct EchoGroup {
 }
 
 impl EchoGroup {
-    /// Over a group.
     pub fn new(inner: Arc<dyn Group>, knobs: Knobs, seed: u64) -> Self {
         Self { inner, knobs, random: Mutex::new(StdRng::seed_from_u64(seed)) }
     }

@@ -14,7 +14,6 @@ use lockkeeper_proto::{
     wire::raft::Seat,
 };
 
-/// What the first member needs.
 pub struct Founding<'a> {
     cluster: &'a Cluster,
     me: &'a MemberName,
@@ -22,7 +21,6 @@ pub struct Founding<'a> {
 }
 
 impl<'a> Founding<'a> {
-    /// For the process of `me`.
     pub const fn new(cluster: &'a Cluster, me: &'a MemberName, clock: &'a SimClock) -> Self {
         Self { cluster, me, clock }
     }

@@ -15,16 +15,12 @@ use crate::{
 };
 use std::fmt;
 
-/// What came of it.
 #[derive(Debug, Default)]
 pub struct Figures {
     /// Entries of the log from the rollout's first to its last.
     pub entries: u64,
-    /// Effects.
     pub effects: u64,
-    /// Kinds of steps.
     pub kinds: usize,
-    /// Runs.
     pub runs: usize,
     /// What differs from how it was, or did not hold.
     pub differences: Vec<String>,

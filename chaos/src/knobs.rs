@@ -18,17 +18,14 @@ impl Knobs {
         self.echo.store(per_mille, Ordering::Relaxed);
     }
 
-    /// See [`Knobs::set_echo`].
     pub fn echo(&self) -> u32 {
         self.echo.load(Ordering::Relaxed)
     }
 
-    /// One proposal was said again.
     pub fn count_echo(&self) {
         self.echoed.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many were said again so far.
     pub fn echoed(&self) -> u32 {
         self.echoed.load(Ordering::Relaxed)
     }

@@ -4,9 +4,9 @@
 
 use crate::{bed::Bed, people::Wait};
 
-/// In this much virtual time a rollout ends once faults have stopped, ms. The longest chain is: a lost grant is closed
-/// (a silence of `lost_after`, 5 s at most), a person resumes and retries, all steps run, some of them a second time
-/// after a hard deadline of the agent's.
+/// In this much virtual time a rollout ends once faults have stopped, ms. The longest chain is: a lost migration
+/// attempt is closed (a silence of `lost_after`, 5 s at most), a person resumes and retries, all steps run, some of
+/// them a second time after a hard deadline of the agent's.
 pub const END_WITHIN_MS: u64 = 150_000;
 
 /// After the end, all members must have applied the same within this, ms.
@@ -15,24 +15,15 @@ pub const AGREE_WITHIN_MS: u64 = 5_000;
 /// What is not alive.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Stuck {
-    /// It does not end.
     #[error("finishes: no end within {within} ms after the faults; waits: {waits}")]
-    NoEnd {
-        /// The bound.
-        within: u64,
-        /// What was last said to wait.
-        waits: String,
-    },
-    /// Something waits for nobody, or for no reason.
+    NoEnd { within: u64, waits: String },
     #[error("no_orphan_wait: {0}")]
     Orphan(String),
-    /// Members do not come to hold the same.
     #[error("agrees: {0}")]
     Disagree(String),
     /// It never began, although nothing had gone wrong yet.
     #[error("begins: no rollout was started; {0}")]
     NoBegin(String),
-    /// The simulation itself ended.
     #[error("panics: {0}")]
     Panic(String),
     /// The planted bug was noticed by its invariant: what comes of it later shows nothing more, and takes long.
@@ -41,7 +32,6 @@ pub enum Stuck {
 }
 
 impl Stuck {
-    /// The word in tables.
     pub const fn word(&self) -> &'static str {
         match self {
             Stuck::NoEnd { .. } => "finishes",

@@ -5,9 +5,7 @@ use crate::{light::Ether, sim::Card};
 use lockkeeper_core::ids::MemberName;
 use std::time::Duration;
 
-/// See the module.
 pub enum Net {
-    /// TCP by turmoil.
     Turmoil(Box<turmoil::Sim<'static>>),
     /// Messages and a log that is there for everybody.
     Ether(Ether),
@@ -25,7 +23,6 @@ impl Net {
         }
     }
 
-    /// A machine loses its power.
     pub fn crash(&mut self, name: &MemberName) {
         match self {
             Net::Turmoil(sim) => sim.crash(name.as_str()),
@@ -33,7 +30,6 @@ impl Net {
         }
     }
 
-    /// It is on again.
     pub fn bounce(&mut self, name: &MemberName) {
         match self {
             Net::Turmoil(sim) => sim.bounce(name.as_str()),
@@ -42,14 +38,12 @@ impl Net {
         }
     }
 
-    /// A process is gone.
     pub fn killed(&self, name: &MemberName) {
         if let Net::Ether(ether) = self {
             ether.detach(name);
         }
     }
 
-    /// A process stands still or goes on.
     pub fn set_frozen(&self, name: &MemberName, frozen: bool) {
         if let Net::Ether(ether) = self {
             ether.set_frozen(name, frozen);
@@ -99,7 +93,6 @@ impl Net {
         }
     }
 
-    /// What was kept is delivered.
     pub fn release(&mut self, a: &MemberName, b: &MemberName) {
         match self {
             Net::Turmoil(sim) => sim.release(a.as_str(), b.as_str()),
@@ -107,7 +100,6 @@ impl Net {
         }
     }
 
-    /// Neither hears the other.
     pub fn partition(&mut self, a: &MemberName, b: &MemberName) {
         match self {
             Net::Turmoil(sim) => sim.partition(a.as_str(), b.as_str()),
@@ -123,7 +115,6 @@ impl Net {
         }
     }
 
-    /// Both hear each other again.
     pub fn repair(&mut self, a: &MemberName, b: &MemberName) {
         match self {
             Net::Turmoil(sim) => sim.repair(a.as_str(), b.as_str()),

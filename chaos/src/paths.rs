@@ -11,7 +11,6 @@ use lockkeeper_core::ids::{MemberName, Token};
 use std::collections::BTreeMap;
 use strum::VariantArray as _;
 
-/// A path that is looked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
 pub enum Path {
     #[strum(serialize = "fault inside an open grant")]
@@ -137,13 +136,11 @@ pub enum Path {
 }
 
 impl Path {
-    /// The words in tables.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
 }
 
-/// What a finished run left.
 struct Evidence<'a> {
     bed: &'a Bed,
     strikes: &'a [Strike],
@@ -153,7 +150,6 @@ struct Evidence<'a> {
     deeds: Vec<Deed>,
 }
 
-/// The paths a finished run took.
 pub fn reached(bed: &Bed, strikes: &[Strike], schedule: &Schedule) -> Vec<Path> {
     let evidence = Evidence {
         bed,
@@ -261,7 +257,7 @@ impl Evidence<'_> {
         self.deeds.iter().any(|deed| deed.what.contains(what) && deed.answer.contains(answer))
     }
 
-    /// A holder was lost, and what the database was when it was proven out.
+    /// A migrating node was lost, and what the database was when its lockout was verified.
     fn taken(&self, checked: impl Fn(u32) -> bool) -> bool {
         let lost = self.seen.iter().find_map(|o| match &o.seen {
             Seen::Event { text, .. } if text.contains("HALT: upgrader-lost") => Some(o.at),
@@ -286,7 +282,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// A node began to lead between a grant's opening and its end.
+    /// A node began to lead between a migration attempt's opening and its end.
     fn leader_changed_in_grant(&self) -> bool {
         let mut open = false;
         self.seen.iter().any(|observation| {

@@ -30,15 +30,11 @@ pub use given_up::Plug;
 /// Something the operator is told to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Stop at the next boundary.
     Pause,
-    /// Go on.
     Resume,
-    /// Go back.
     Abort,
     /// Go back to the backup.
     Rollback,
-    /// Try a step again.
     Retry(u32),
     /// Start the same plan a second time.
     ApplyAgain,
@@ -49,9 +45,7 @@ pub enum Order {
 pub struct Deed {
     /// Virtual ms.
     pub at: u64,
-    /// What.
     pub what: String,
-    /// What the API said.
     pub answer: String,
     /// Whether it took effect.
     pub applied: bool,
@@ -60,13 +54,9 @@ pub struct Deed {
 /// A decision that a person asks the group to take. Written down before it is said, because the answer may be lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wish {
-    /// To stop at the next boundary.
     Pause,
-    /// To go on.
     Resume,
-    /// To go back.
     Abort,
-    /// To try a step again.
     Retry,
     /// To let another member upgrade.
     Takeover,
@@ -74,16 +64,14 @@ pub enum Wish {
     RestoreFirst,
     /// To go back past the point of no return, and how many rows may be lost by it.
     Restore(Option<u64>),
-    /// To go on without a member.
     Exclude,
 }
 
-/// How a rollout ended for the people.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     /// Everybody is at the target.
     Completed,
-    /// Everything was given back.
+    /// Everything was reverted.
     Aborted,
     /// The old version serves on the restored set.
     Restored,
@@ -117,7 +105,6 @@ struct Inner {
 pub struct People(Arc<Mutex<Inner>>);
 
 impl People {
-    /// Tells the operator to do something.
     pub fn order(&self, order: Order) {
         self.lock().orders.push_back(order);
     }
@@ -148,17 +135,14 @@ impl People {
         inner.plan.clone().filter(|_| inner.approved).map(|plan| (plan, inner.rollouts.clone()))
     }
 
-    /// What was done so far.
     pub fn deeds(&self) -> Vec<Deed> {
         self.lock().deeds.clone()
     }
 
-    /// What was done from number `from` on.
     pub fn deeds_since(&self, from: usize) -> Vec<Deed> {
         self.lock().deeds.get(from..).unwrap_or_default().to_vec()
     }
 
-    /// What was asked for from number `from` on.
     pub fn wishes_since(&self, from: usize) -> Vec<Wish> {
         self.lock().wishes.get(from..).unwrap_or_default().to_vec()
     }
@@ -188,7 +172,6 @@ impl People {
     }
 }
 
-/// Who.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Person {
     /// Administrator and approver.
@@ -198,7 +181,6 @@ pub enum Person {
 }
 
 impl Person {
-    /// Everybody.
     pub const ALL: [Person; 2] = [Person::Ada, Person::Ola];
 
     /// The name, also of the machine.
@@ -209,7 +191,6 @@ impl Person {
         }
     }
 
-    /// What this person may do.
     pub const fn role(self) -> Role {
         match self {
             Person::Ada => Role::Admin,

@@ -9,32 +9,31 @@ mod machine;
 use crate::{invariant::Name, product::Product, story::Story, tier::Tier};
 use strum::VariantArray as _;
 
-/// A bug that can be planted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Planted {
-    /// The core takes a lost holder for out at once.
+    /// The core treats a lost migrating node as locked out at once.
     LostIsOut,
-    /// The adapter leaves the sessions of a grant that it closes.
+    /// The adapter leaves the sessions of a migration attempt that it closes.
     CloseLeavesSessions,
-    /// The adapter puts a half-done schema back when it closes a grant.
+    /// The adapter puts a half-done schema back when it closes a migration attempt.
     CloseResetsSchema,
-    /// The adapter leaves strangers inside when it shuts the door.
+    /// The adapter leaves unknown clients connected at the lockout.
     #[strum(serialize = "shut-leaves-strangers")]
     LockoutLeavesClients,
-    /// The core lets the upgrade begin before the backup is proven.
+    /// The core lets the upgrade begin before the backup is verified.
     UpgradeUnsaved,
     /// The core has members stopped before they are drained.
     StopUndrained,
-    /// The core has members admitted before they are proven.
+    /// The core has members admitted before their health checks.
     AdmitUnproven,
     /// The core has members started together.
     StartTogether,
     /// The core starts a plan that nobody approved.
     ApplyUnapproved,
-    /// The core forgets what is owed when a person aborts.
+    /// The core forgets its temporary changes when a person aborts.
     AbortForgets,
-    /// The core gives grants an old token.
+    /// The core gives migration attempts an old token.
     OldToken,
     /// The core lets every agent work its own server of a balancer.
     EveryoneExecutes,
@@ -48,7 +47,7 @@ pub enum Planted {
     StartUnswitched,
     /// The core restores by itself when something is wrong.
     HaltTurnsBack,
-    /// The agent takes a post-check that answers "not yet" for a proof.
+    /// The agent takes a post-check that answers "not yet" for success.
     BelieveSilence,
     /// The core ends a halt when the lost member answers.
     BackGoesOn,
@@ -58,19 +57,20 @@ pub enum Planted {
     SyncLies,
     /// The journal's disk loses a byte in the middle of the file.
     JournalRots,
-    /// The adapter puts an older token back into the ledger when it closes a grant.
+    /// The adapter puts an older token back into the fencing table when it closes a migration
+    /// attempt.
     #[strum(serialize = "close-lowers-ledger")]
     CloseLowersToken,
     /// The host starts an upgrade a second time when it is adopted.
     AdoptStartsAgain,
-    /// The adapter's ledger takes a token below the highest: a statement that arrives late.
+    /// The adapter's fencing table takes a token below the highest: a statement that arrives late.
     #[strum(serialize = "ledger-takes-stale")]
     FencingTakesStale,
     /// The core writes nothing into the audit that no person asked for.
     AuditSkips,
-    /// The adapter takes what a dump leaves out from the set of an earlier rollout.
+    /// The adapter takes what a dump leaves out from the backup of an earlier rollout.
     RestoreMixes,
-    /// The core has a backup taken before nobody is proven to write.
+    /// The core starts a backup before it has verified that nobody writes.
     #[strum(serialize = "stranger-passes")]
     UnknownClientPasses,
     /// The core has members of a rolling rollout taken out together.
@@ -79,13 +79,13 @@ pub enum Planted {
     HopTooFar,
     /// The adapter takes the effect of another group for one of this group.
     TwinPasses,
-    /// The core gives a touched database another grant although the tool does not resume, and no look stops it.
+    /// The core migrates a modified database again although the tool does not resume, and no check stops it.
     TakeTouched,
-    /// The adapter takes the end of a command for the proof that a setting is changed.
+    /// The adapter believes that a setting has changed because the command has ended.
     SettingUnread,
     /// The core opens an upgraded database while a member that is left out may run.
     LeftOutRuns,
-    /// The adapter takes a backup set for proven that it has not read.
+    /// The adapter reports a backup as verified without reading it.
     ProofUnread,
     /// The adapter leaves a first start its login and does not say so.
     StayUntold,
@@ -99,7 +99,7 @@ pub enum Planted {
     UnlockedEarly,
     /// The core does not wait for standbys.
     StandbysIgnored,
-    /// The core judges a migration that spans a failover like any other.
+    /// The core treats a migration that spans a failover like any other.
     FailoverTrusted,
     /// The core does not put back a lockout that a failover has lifted.
     LockoutForgotten,
@@ -114,7 +114,6 @@ pub enum Planted {
 }
 
 impl Planted {
-    /// The word on the command line.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
@@ -152,7 +151,6 @@ impl Planted {
         }
     }
 
-    /// Reads the word.
     pub fn parse(word: &str) -> Option<Self> {
         Self::VARIANTS.iter().copied().find(|planted| planted.as_str() == word)
     }
@@ -209,7 +207,6 @@ impl Planted {
     }
 }
 
-/// Whether this build can plant anything.
 pub const fn can_plant() -> bool {
     cfg!(feature = "plant")
 }
@@ -231,7 +228,6 @@ mod planting {
         lockkeeper_agent::plant::plant(in_agent.map(|_| lockkeeper_agent::plant::Plant::BelieveSilence));
     }
 
-    /// Whether a bug is planted in a stand-in.
     pub fn is(planted: Planted) -> bool {
         PLANTED.get() == Some(planted)
     }

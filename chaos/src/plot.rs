@@ -2,7 +2,6 @@
 
 use crate::{fault::Victim, world::World};
 
-/// See the module.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Plot {
     /// What the seed decides.
@@ -18,7 +17,7 @@ pub enum Plot {
     KillAtEffect(u64, Side),
     /// A machine loses its power there.
     PowerAtEffect(u64, Side),
-    /// The process of who holds the grant is killed at this moment of the vendor's tool.
+    /// The migrating node's agent is killed at this moment of the vendor's tool.
     KillUpgrader(Moment),
     /// That machine loses its power then.
     PowerUpgrader(Moment),
@@ -36,7 +35,6 @@ pub enum Moment {
 }
 
 impl Moment {
-    /// Every moment.
     pub const ALL: [Moment; 3] = [Moment::Before, Moment::During, Moment::After];
 
     /// Where it is now, while nobody has started it twice.
@@ -49,7 +47,6 @@ impl Moment {
     }
 }
 
-/// On which side of an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     /// The journal says that it begins, and nothing was done.

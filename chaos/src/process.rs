@@ -34,28 +34,21 @@ use lockkeeper_proto::{
 use std::{io, sync::Arc};
 use tokio::sync::{mpsc, watch};
 
-/// The build every simulated agent announces.
 const BUILD: &str = "sim";
 
-/// What a process is started with.
 pub struct Process {
-    /// The machine's name.
     pub me: MemberName,
     /// Of this start.
     pub seed: u64,
-    /// The cluster.
     pub cluster: Arc<Cluster>,
     /// Snapshot figures differ by seed.
     pub tuning: Tuning,
-    /// The outside.
     pub world: Shared,
-    /// The machine's clock.
     pub clock: SimClock,
     /// The world's time, for the books.
     pub now: Now,
     /// The machine's power and disks.
     pub power: Power,
-    /// The machine's network card.
     pub card: Card,
     /// What is seen of it.
     pub watch: Watch,
@@ -63,7 +56,6 @@ pub struct Process {
     pub knobs: Knobs,
 }
 
-/// Why a process ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error("store: {0}")]

@@ -16,7 +16,6 @@ fn renamed(built_in: &str, name: &str) -> String {
     found.map_or("", |(_, text)| text).replace(&format!("{built_in:?}"), &format!("{name:?}"))
 }
 
-/// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Product {
     /// Alfresco Content Services: the first start upgrades the database, shared files are copied.
@@ -30,7 +29,6 @@ pub enum Product {
 }
 
 impl Product {
-    /// Every product.
     pub const ALL: [Product; 4] = [Product::Alfresco, Product::Uwm, Product::Profisee, Product::PrysmChc];
 
     /// The profile's name in the cluster file. One that is changed needs another than the built-in one.
@@ -47,7 +45,7 @@ impl Product {
     pub fn profile(self) -> String {
         match self {
             Product::Alfresco | Product::Profisee => String::new(),
-            // Its pages may take a minute, which would be most of a night here.
+            // Its pages may take a minute, which would be most of a simulated run.
             Product::Uwm => renamed("uwm-v2", self.name())
                 .replace(UWM_LADDER, &format!("{LADDER:?}"))
                 .replace("timeout = \"1min\"", "timeout = \"1s\""),

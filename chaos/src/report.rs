@@ -17,22 +17,16 @@ pub fn show(title: &str, text: &str) {
     }
 }
 
-/// One seed's result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// How much of the stack was there.
     pub tier: Tier,
-    /// The planted bug, if one was.
     pub plant: Option<String>,
     /// Hash of the trace.
     pub trace: String,
-    /// Lines of the trace.
     pub lines: u64,
     /// How long it took, in virtual ms.
     pub virtual_ms: u64,
-    /// How the rollout ended.
     pub outcome: Option<String>,
     /// Broken invariants, with what was seen.
     pub broken: Vec<(String, String)>,
@@ -40,7 +34,7 @@ pub struct Report {
     pub stuck: Option<(String, String)>,
     /// Kinds of the faults that struck.
     pub faults: Vec<String>,
-    /// Whether one struck while a grant was open.
+    /// Whether one struck while a migration attempt was open.
     pub in_grant: bool,
     /// Rare paths that were taken.
     pub paths: Vec<String>,
@@ -57,7 +51,6 @@ pub struct Report {
 }
 
 impl Report {
-    /// Whether everything held.
     pub fn is_good(&self) -> bool {
         self.broken.is_empty() && self.stuck.is_none()
     }
@@ -67,7 +60,6 @@ impl Report {
         self.outcome.as_deref() == Some("Completed")
     }
 
-    /// One line of JSON.
     pub fn to_json(&self) -> String {
         json!({
             "seed": self.seed,
@@ -91,7 +83,6 @@ impl Report {
         .to_string()
     }
 
-    /// Reads the line back.
     pub fn from_json(line: &str) -> Option<Self> {
         let value: Value = serde_json::from_str(line).ok()?;
         let text = |value: &Value| value.as_str().map(str::to_owned);

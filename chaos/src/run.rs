@@ -1,4 +1,5 @@
-//! One seed: the group is made, a rollout is started, faults strike, faults stop, the rollout ends. Judged all the time.
+//! One seed: the group is made, a rollout is started, faults strike, faults stop, the rollout ends. Checked all the
+//! time.
 
 use crate::{
     bed::{Bed, Make},
@@ -37,16 +38,13 @@ const DATABASE_LATE_MS: u64 = 5_000;
 /// How often the rollout's stage is looked at for triggers, ms.
 const SITUATION_EVERY: u64 = 5;
 
-/// What a run is asked to do.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Ask {
     /// Decides everything.
     pub seed: u64,
-    /// A bug that is planted.
     pub plant: Option<Planted>,
     /// Whether the trace's lines are kept for people.
     pub keep: bool,
-    /// How much of the stack is there.
     pub tier: Tier,
     /// What goes wrong.
     pub plot: Plot,
@@ -54,7 +52,6 @@ pub struct Ask {
     pub single_host: bool,
 }
 
-/// A run under way.
 struct Run {
     bed: Bed,
     invariants: Invariants,
@@ -195,7 +192,7 @@ impl Run {
                 return Err(Stuck::NoEnd { within: liveness::END_WITHIN_MS, waits });
             }
         }
-        // What is still under way arrives before the end is judged.
+        // What is still under way arrives before the end is checked.
         while !self.bed.world.lock().late.is_empty() {
             self.step()?;
         }

@@ -9,7 +9,6 @@ use lockkeeper_core::plan::Strategy;
 /// Seeds of a story.
 const EACH: u64 = 1_000_000;
 
-/// See the module.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Story {
     /// Everybody gets the new version, with an outage.
@@ -59,7 +58,6 @@ impl Story {
         Story::Packages,
     ];
 
-    /// The story of a seed.
     pub fn of(seed: u64) -> Self {
         let number = usize::try_from(seed / EACH).unwrap_or(usize::MAX);
         Self::ALL.get(number).copied().unwrap_or_default()

@@ -22,23 +22,18 @@ use std::{
 /// Seconds of real time after which a run is ended: a hundred times what one takes.
 const LIMIT_SECS: u64 = 120;
 
-/// What is asked of a sweep.
 #[derive(Debug, Clone)]
 pub struct Sweep {
     /// The program that runs one seed: `lockkeeper-chaos`.
     pub program: PathBuf,
-    /// The seeds.
     pub seeds: Vec<u64>,
-    /// A bug that is planted in all of them.
     pub plant: Option<Planted>,
     /// Stops at the first run this says yes to.
     pub until: fn(&Report, Option<Planted>) -> bool,
 }
 
-/// One seed's run.
 #[derive(Debug)]
 pub struct Ran {
-    /// The seed.
     pub seed: u64,
     /// What it reported, or why it did not.
     pub report: Result<Report, String>,

@@ -1,6 +1,5 @@
 //! How much of the stack a run has.
 
-/// See the module.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
     /// Everything down to TCP and the store's disk.
@@ -19,7 +18,6 @@ impl Tier {
         }
     }
 
-    /// The word in tables.
     pub const fn as_str(self) -> &'static str {
         match self {
             Tier::Whole => "whole",

@@ -8,7 +8,6 @@ use crate::{
 };
 use std::fmt::Write as _;
 
-/// A growing trace.
 #[derive(Default)]
 pub struct Trace {
     hash: blake3::Hasher,
@@ -18,12 +17,10 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// One that keeps its lines.
     pub fn keeping() -> Self {
         Self { kept: Some(Vec::new()), ..Self::default() }
     }
 
-    /// A line of the outside's books.
     pub fn line(&mut self, line: &Line) {
         self.add(&line.to_string());
     }
@@ -39,12 +36,10 @@ impl Trace {
         }
     }
 
-    /// What a person did.
     pub fn deed(&mut self, deed: &Deed) {
         self.add(&format!("{:>8} {} -> {}", deed.at, deed.what, deed.answer));
     }
 
-    /// Any other line.
     pub fn add(&mut self, text: &str) {
         self.hash.update(text.as_bytes());
         self.hash.update(b"\n");
@@ -54,7 +49,6 @@ impl Trace {
         }
     }
 
-    /// The hash so far.
     pub fn hash(&self) -> String {
         let mut text = String::new();
         // Writing to a string never fails.
@@ -63,12 +57,10 @@ impl Trace {
         text
     }
 
-    /// How many lines so far.
     pub const fn count(&self) -> u64 {
         self.lines
     }
 
-    /// The lines, if they were kept.
     pub fn kept(&self) -> &[String] {
         self.kept.as_deref().unwrap_or_default()
     }

@@ -15,31 +15,50 @@ use std::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Seen {
     /// The process runs; how many torn ends its journal has had cut off, and whether it found a store.
-    Started { torn: u64, store: bool },
+    Started {
+        torn: u64,
+        store: bool,
+    },
     /// Everything up to `index` is applied; a digest of the whole state.
-    State { index: LogIndex, digest: String },
-    /// The vote it holds.
-    Vote { term: u64, node: u64, committed: bool },
+    State {
+        index: LogIndex,
+        digest: String,
+    },
+    Vote {
+        term: u64,
+        node: u64,
+        committed: bool,
+    },
     /// It leads, confirmed by a quorum, or does not any more.
-    Leading { term: u64, leading: bool },
+    Leading {
+        term: u64,
+        leading: bool,
+    },
     /// It took over a snapshot that reaches to `index`.
-    Snapshot { index: LogIndex },
+    Snapshot {
+        index: LogIndex,
+    },
     /// A line of the rollout's history; told by whoever applied it first.
-    Event { index: LogIndex, step: Option<StepId>, text: String },
+    Event {
+        index: LogIndex,
+        step: Option<StepId>,
+        text: String,
+    },
     /// It ended by itself.
-    Ended { why: String },
+    Ended {
+        why: String,
+    },
     /// A line of the audit, as people get it; told by whoever applied it first.
-    Audit { line: String },
+    Audit {
+        line: String,
+    },
 }
 
-/// Who showed what, when.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
     /// Virtual ms.
     pub at: u64,
-    /// Which machine.
     pub who: MemberName,
-    /// What.
     pub seen: Seen,
 }
 
@@ -68,7 +87,6 @@ impl Watch {
         Self(Arc::new(Mutex::new(Inner { every: SPARSE, ..Inner::default() })))
     }
 
-    /// Takes something in.
     pub fn saw(&self, at: u64, who: &MemberName, seen: Seen) {
         let mut inner = self.lock();
         match &seen {
@@ -122,7 +140,6 @@ impl Watch {
         self.lock().audited = told.max(trail.head().count);
     }
 
-    /// What was seen from number `from` on.
     pub fn since(&self, from: usize) -> Vec<Observation> {
         self.lock().observations.get(from..).unwrap_or_default().to_vec()
     }

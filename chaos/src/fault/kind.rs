@@ -7,11 +7,10 @@ use std::fmt;
 /// Whom a fault befalls; chosen when it strikes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victim {
-    /// Who leads.
     Leader,
-    /// Who holds the open grant; the leader, if nobody does.
+    /// The node of the open migration attempt; the leader, if there is none.
     MigratingNode,
-    /// Who works the database's door.
+    /// The agent that manages the database lockout.
     Executor,
     /// Who has an assignment.
     Worker,
@@ -21,7 +20,6 @@ pub enum Victim {
     Number(usize),
 }
 
-/// One kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Messages on all ways of the victim are lost now and then, per thousand.
@@ -38,7 +36,6 @@ pub enum Kind {
     Deaf(Victim),
     /// The agent's process is killed.
     Kill(Victim),
-    /// Power loss.
     Power(Victim),
     /// Power loss in the middle of the n-th sync from now.
     Torn(Victim, u32),
@@ -60,21 +57,19 @@ pub enum Kind {
     UnknownClient,
     /// Proposals are said again later, so many of a thousand.
     Echo(u32),
-    /// The next statement to the database's ledger arrives late. Its sender is killed meanwhile, or loses its connection
-    /// and goes on.
+    /// The next statement to the database's fencing table arrives late. Its sender is killed meanwhile, or loses its
+    /// connection and goes on.
     Late {
-        /// Killed.
         dies: bool,
     },
     /// All members are copied, and the copies wake up so many ms later.
     Twin(u64),
     /// Old connections of the victim are said again, byte by byte.
     Replay(Victim),
-    /// A person does something.
     Person(Order),
     /// The victim is away for so long that people give it up.
     Lost(Victim, Lost),
-    /// The backup set that is about to be proven is not what the database holds.
+    /// The backup set that is about to be verified is not what the database holds.
     Backup {
         /// Somebody wrote after it was taken; else it lost its end.
         written: bool,
@@ -99,7 +94,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The word in tables.
     pub const fn word(self) -> &'static str {
         match self {
             Kind::Loss(..) => "loss",

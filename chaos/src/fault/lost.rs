@@ -8,7 +8,6 @@ use lockkeeper_core::ids::MemberName;
 /// A process or a machine stays away until it is called back.
 const UNTIL_CALLED: u64 = u64::MAX;
 
-/// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lost {
     /// Its host has no power.

@@ -23,20 +23,17 @@ const BACK_MS: u64 = 1_200;
 const PAGE_SLOW_MS: u64 = 300;
 const PAGE_LATE_MS: u64 = 600_000;
 
-/// A fault that struck.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Strike {
     /// When, virtual ms.
     pub at: u64,
-    /// What.
     pub kind: Kind,
-    /// Whom.
     pub who: Option<MemberName>,
     /// How long it lasts, ms.
     pub lasts: u64,
-    /// Whether a grant was open then.
+    /// Whether a migration attempt was open then.
     pub in_grant: bool,
-    /// Whether it befell the holder of that grant.
+    /// Whether it hit the node of that attempt.
     pub on_migrating_node: bool,
 }
 
@@ -46,7 +43,6 @@ struct Healing {
     who: Option<MemberName>,
 }
 
-/// The one who does it.
 pub struct Nemesis {
     waiting: Vec<Fault>,
     /// Since when a trigger's condition holds.
@@ -73,7 +69,6 @@ impl Nemesis {
         self.waiting.is_empty() && self.healing.is_empty()
     }
 
-    /// What struck.
     pub fn strikes(&self) -> &[Strike] {
         &self.strikes
     }
@@ -112,7 +107,8 @@ impl Nemesis {
                 }
             }
         }
-        // Numbers change with each removal, so the last one goes first; what was armed is armed anew.
+        // Numbers change with each removal, so the last one goes first; what was armed is armed
+        // again.
         for number in striking.into_iter().rev() {
             let fault = self.waiting.remove(number);
             self.armed = BTreeMap::new();
@@ -246,7 +242,6 @@ fn find(bed: &Bed, situation: &Situation, kind: Kind) -> Option<MemberName> {
 }
 
 impl Victim {
-    /// Who that is now.
     pub fn find(self, bed: &Bed, situation: &Situation) -> Option<MemberName> {
         let first = || bed.names().next().cloned();
         match self {

@@ -19,7 +19,7 @@ fn victim(random: &mut StdRng) -> Victim {
     }
 }
 
-/// Before the point of no return an abort is accepted, and a stranger is still let in.
+/// Before the point of no return an abort is accepted, and an unknown client can still connect.
 pub(super) const EARLY: [ActionKind; 9] = [
     ActionKind::StageRelease,
     ActionKind::Drain,
@@ -100,7 +100,7 @@ pub(super) fn lasts(random: &mut StdRng, lost: u64) -> u64 {
     }
 }
 
-/// What hurts most inside an open grant.
+/// What hurts most inside an open migration attempt.
 pub(super) fn hard(random: &mut StdRng) -> Kind {
     let who = if random.random_bool(0.6) { Victim::MigratingNode } else { Victim::Executor };
     match random.random_range(0..8) {

@@ -15,12 +15,11 @@ use crate::{
 use lockkeeper_core::plan::ActionKind;
 use rand::{RngExt, SeedableRng as _, rngs::StdRng};
 
-/// When a fault strikes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trigger {
     /// So long after the rollout began, ms.
     After(u64),
-    /// So long after a grant was opened, ms.
+    /// So long after a migration attempt was opened, ms.
     InGrant(u64),
     /// So long after a step of this kind was handed out, ms.
     On(ActionKind, u64),
@@ -30,12 +29,9 @@ pub enum Trigger {
     InRollback(ActionKind),
 }
 
-/// One fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
-    /// When.
     pub trigger: Trigger,
-    /// What.
     pub kind: Kind,
     /// How long it lasts, ms; without meaning for what happens in a moment.
     pub lasts: u64,
@@ -44,7 +40,6 @@ pub struct Fault {
 /// Everything a seed decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// The cluster.
     pub shape: Shape,
     /// Longest ordinary delay of a message, ms.
     pub latency_max: u64,
@@ -56,17 +51,16 @@ pub struct Schedule {
     pub out_before: Option<usize>,
     /// The operator tries to start the plan before it is approved.
     pub hasty: bool,
-    /// Faults.
     pub faults: Vec<Fault>,
 }
 
-/// Every eighth seed has a statement to the ledger that arrives late. Chosen by its number and drawn by itself, so that it
-/// changes nothing else that seeds decide.
+/// Every eighth seed has a statement to the fencing table that arrives late. Chosen by its number and drawn by itself, so
+/// that it changes nothing else that seeds decide.
 const LATE_EVERY: u64 = 8;
 const LATE_AT: u64 = 4;
 
-/// Every sixteenth seed has a plan that answers a lost upgrader by itself, a tool that leaves half-done schemas, and a holder
-/// that is lost in the middle of its work. Chosen by its number and drawn by itself, too.
+/// Every sixteenth seed has a plan that answers a lost upgrader by itself, a tool that leaves half-done schemas, and a
+/// migrating node that is lost in the middle of its work. Chosen by its number and drawn by itself, too.
 const REGRANTS_EVERY: u64 = 16;
 const REGRANTS_AT: u64 = 10;
 
@@ -96,7 +90,6 @@ impl Schedule {
         }
     }
 
-    /// The schedule of a seed.
     pub fn new(seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed ^ 0x5eed);
         let tool = match random.random_range(0..10) {
@@ -177,8 +170,8 @@ impl Schedule {
     }
 }
 
-/// An act on the grant or the door whose statement arrives after its agent has done the same again, and others more: it must
-/// find its token stale.
+/// A statement about the migration attempt or the lockout arrives after its agent has repeated it and others have moved on:
+/// its token must be refused as stale.
 fn late(seed: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0x1a7e);
     let acts = [ActionKind::LockOut, ActionKind::AdmitMigration, ActionKind::CloseGrant, ActionKind::Unlock];
@@ -191,7 +184,7 @@ fn late(seed: u64) -> Fault {
     }
 }
 
-/// The grant's holder falls silent while its tool is at work.
+/// The migrating node falls silent while its tool runs.
 fn migrating_node_lost(seed: u64, lost: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0x2e9a);
     let trigger = Trigger::On(ActionKind::UpgradeDatabase, random.random_range(100..900));
@@ -285,7 +278,8 @@ fn at_own_step(seed: u64, own: &[ActionKind], lost: u64) -> Fault {
     Fault { trigger, kind: *pick(&mut random, &kinds), lasts: lasts(&mut random, lost) }
 }
 
-/// Somebody is lost while the grant is closed or the first start takes over, and again while it serves or is replaced.
+/// Somebody is lost while the migration attempt is closed or the first start takes over, and again while it serves or
+/// is replaced.
 fn in_the_stay(seed: u64, lost: u64) -> [Fault; 2] {
     let mut random = StdRng::seed_from_u64(seed ^ 0x57a9);
     let acts = [ActionKind::CloseGrant, ActionKind::Unlock, ActionKind::StartService, ActionKind::Prove];

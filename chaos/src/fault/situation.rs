@@ -11,20 +11,17 @@ use lockkeeper_core::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A moment of the rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Situation {
-    /// A rollout is under way.
     pub active: bool,
     /// It is being rolled back to its backup.
     pub restoring: bool,
     /// Rollouts that ended.
     pub ended: usize,
-    /// Who leads.
     pub leader: Option<MemberName>,
-    /// Who holds an open grant.
+    /// The node of the open migration attempt.
     pub migrating_node: Option<MemberName>,
-    /// Who works the database's door.
+    /// The agent that manages the database lockout.
     pub executor: Option<MemberName>,
     /// Who has what to do.
     pub assigned: BTreeMap<ActionKind, MemberName>,

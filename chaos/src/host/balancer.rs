@@ -157,7 +157,7 @@ impl FakeHost {
     }
 }
 
-/// The state an admission gives back: what was captured, else ready.
+/// The state that an admission restores: what was captured, else ready.
 fn wanted(work: &Work) -> Admin {
     work.captured.as_deref().and_then(Admin::parse).unwrap_or(Admin::Ready)
 }

@@ -1,5 +1,5 @@
-//! The database as the fake host works it: writers, backups, door, grant. Whatever changes door or grant compares the
-//! token with the ledger, where it lands.
+//! The database in the fake host: writers, backups, lockout, migration attempts. Every change to the last two
+//! compares its token with the fencing table when it lands.
 
 use super::{Acted, FakeHost, failure, given_back, proven};
 use crate::{
@@ -16,7 +16,8 @@ use lockkeeper_core::{
 const OPEN: &str = "open";
 const LOCKED_OUT: &str = "shut";
 
-/// How long the session list must stay empty before a holder counts as out: longer than a login takes.
+/// How long the session list must stay empty before a migrating node counts as out: longer than a
+/// login takes.
 const EMPTY_SAMPLES: u32 = 3;
 
 fn lockout(world: &World) -> &'static str {
@@ -42,7 +43,8 @@ pub(super) fn other_writes(world: &World) -> OtherWrites {
     }
 }
 
-/// Takes a token into the ledger, or says why not. Equal tokens pass: all steps of a grant have one.
+/// Writes a token to the fencing table, or says why not. Equal tokens pass: all steps of a migration
+/// attempt share one.
 pub(super) fn claim(world: &mut World, by: &EffectId, state: FencingState) -> Result<(), Failure> {
     fresh(world, by)?;
     world.database.fencing_table = Some((by.token, state));
@@ -50,7 +52,7 @@ pub(super) fn claim(world: &mut World, by: &EffectId, state: FencingState) -> Re
     Ok(())
 }
 
-/// Refuses a token below the ledger's.
+/// Refuses a token below that in the fencing table.
 fn fresh(world: &mut World, by: &EffectId) -> Result<(), Failure> {
     match world.database.fencing_table {
         Some((highest, _)) if by.token < highest && !plant::is(Planted::FencingTakesStale) => {
@@ -62,8 +64,8 @@ fn fresh(world: &mut World, by: &EffectId) -> Result<(), Failure> {
 }
 
 impl FakeHost {
-    /// Sends a statement to the ledger, and waits for its answer. One that is held up on its way is carried out later, and
-    /// its sender learns nothing: it is killed, or its connection is lost.
+    /// Sends a statement to the fencing table, and waits for its answer. One that is held up on its way is carried out
+    /// later, and its sender learns nothing: it is killed, or its connection is lost.
     pub(super) async fn send(
         &self,
         by: &EffectId,
@@ -133,7 +135,7 @@ impl FakeHost {
             let rows = world.database.rows;
             let new = world.database.sets.insert(step.set.clone(), rows).is_none();
             world.database.taken.insert(step.set.clone(), by.token);
-            // The proof lies in the directory that a new backup replaces.
+            // The record of the verification lies in the directory that a new backup replaces.
             world.database.proven.remove(&step.set);
             world.note(None, Some(by), Fact::BackupTaken { set: step.set.clone(), rows });
             new
@@ -152,7 +154,7 @@ impl FakeHost {
     pub(super) async fn prove_backup(&self, step: &DatabaseAction, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(50..400)).await;
-        // What the core would do without a proof is seen where there is none to be had.
+        // What the core would do without a verification is seen where there is none to be had.
         if plant::is(Planted::UpgradeUnsaved) {
             return Err(failure("SIM46", "the set cannot be read"));
         }
@@ -280,7 +282,7 @@ impl FakeHost {
         })
     }
 
-    /// `stays`: the holder keeps its login, if it still has it.
+    /// `stays`: the migrating node keeps its login, if it still has it.
     pub(super) async fn close_grant(&self, stays: bool, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(5..60)).await;
@@ -359,7 +361,8 @@ impl FakeHost {
         self.reach(Thing::Database).await?;
         let present = lockout(&self.world());
         let wanted = work.captured.as_deref().unwrap_or(OPEN);
-        // A door found open is not enough: the ledger must have seen this token, or a late act may still shut it.
+        // An unlocked database is not enough: the fencing table must have seen this token, or a late statement
+        // may still lock clients out.
         let shown =
             self.world().database.fencing_table.as_ref().is_some_and(|(highest, _)| *highest == work.token);
         if present == wanted && (shown || wanted != OPEN) {

@@ -1,5 +1,5 @@
-//! The fake host: the agent's `Host` over the shared world. It stands for the adapters and keeps their promises: looks
-//! change nothing, every act may be repeated, opening a door compares the token with the ledger's.
+//! The fake host: the agent's `Host` over the shared world. It stands for the adapters and keeps their promises:
+//! checks change nothing, every action may be repeated, an unlock compares the token with the fencing table.
 //!
 //! Effects take virtual time and land somewhere in the middle of it, so a pause or a crash finds them before, in and
 //! after. Knows nothing of rollouts.
@@ -39,7 +39,6 @@ use std::sync::MutexGuard;
 /// How long a host tries to reach a shared thing before it gives up.
 const REACH_TIMEOUT: Millis = Millis(1_000);
 
-/// A machine's hand on the world.
 #[derive(Clone)]
 pub struct FakeHost {
     me: MemberName,
@@ -48,7 +47,7 @@ pub struct FakeHost {
     power: Power,
 }
 
-/// What carrying out an action came to, before it is proven.
+/// The result of an action, before it is verified.
 type Acted = Result<(), Failure>;
 
 fn failure(code: &str, text: impl Into<String>) -> Failure {
@@ -63,7 +62,7 @@ fn proven(evidence: impl Into<String>) -> Done {
     Done { evidence: evidence.into(), ..Done::default() }
 }
 
-/// A proof that a captured value is back, if this step gives one back.
+/// Evidence that a captured value is back, if this step reverts a change.
 fn given_back(work: &Work, value: impl Into<String>) -> Done {
     let value = value.into();
     let read_back = work.captured.is_some().then(|| value.clone());
@@ -71,12 +70,11 @@ fn given_back(work: &Work, value: impl Into<String>) -> Done {
 }
 
 impl FakeHost {
-    /// The hand of machine `me`.
     pub fn new(me: MemberName, world: Shared, clock: SimClock, power: Power) -> Self {
         Self { me, world, clock, power }
     }
 
-    /// The world now. The caller holds it for one look or one change.
+    /// The world now. The caller holds it for one read or one change.
     fn world(&self) -> MutexGuard<'_, World> {
         self.world.lock()
     }
@@ -94,7 +92,6 @@ impl FakeHost {
         self.live().await;
     }
 
-    /// A duration by chance.
     fn chance(&self, range: std::ops::Range<u64>) -> u64 {
         let mut world = self.world();
         let slowness = u64::from(world.luck.slowness);

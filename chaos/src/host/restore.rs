@@ -1,4 +1,4 @@
-//! The restore as the fake host does it: the proven set takes the database's place while the door is shut.
+//! The restore in the fake host: the verified backup replaces the database during the lockout.
 
 use super::{
     Acted, FakeHost,

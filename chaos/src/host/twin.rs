@@ -1,5 +1,5 @@
-//! Whether another group under the same name acts here, as the adapters ask the ledger before an effect. A host that is cut
-//! off from the database marks nothing here; what it does at the database fails anyway.
+//! Whether another group under the same name acts here, as the adapters ask the fencing table before an effect. A host that
+//! is cut off from the database marks nothing here; what it does at the database fails anyway.
 
 use super::{FakeHost, failure, target};
 use crate::world::Thing;

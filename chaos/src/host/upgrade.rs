@@ -1,4 +1,5 @@
-//! The upgrade tool as the fake host runs it: in a unit of its own, judged by the schema it leaves.
+//! The upgrade tool as the fake host runs it: in a unit of its own, with its result read from the
+//! schema it leaves.
 
 use super::{Acted, FakeHost, failure, proven};
 use crate::{

@@ -1,9 +1,9 @@
 //! After a committed abort or restore nothing of the way forward begins any more; after a committed pause nothing begins
 //! that was not handed out before it. Who is left out is stopped by its own agent at any time, which goes no way.
 //!
-//! Source: when effects begin, against the entries that turned or stopped the rollout. Taking a grant away is no way
-//! forward: it only shuts, and may always begin. Not stronger: an agent that asked just before the abort may begin until
-//! its answer is two seconds old, and what was handed out before a pause may begin at any time.
+//! Source: when effects begin, against the entries that turned or stopped the rollout. Closing a migration attempt is no
+//! way forward: it only locks out, and may always begin. Not stronger: an agent that asked just before the abort may
+//! begin until its answer is two seconds old, and what was handed out before a pause may begin at any time.
 
 use super::{
     Case, Invariant, Name,

@@ -1,7 +1,7 @@
-//! No upgrade begins without a backup that was proven by restoring it and holds everything the application wrote.
+//! No upgrade begins without a backup that was verified by restoring it and holds everything the application wrote.
 //!
-//! Source: the set's rows against the rows in the database when the upgrade begins. Not stronger: what a set holds is a
-//! count here; that a restore gives the same data is shown with real databases.
+//! Source: the backup's rows against the rows in the database when the upgrade begins. Not stronger: what a backup
+//! holds is a count here; that a restore gives the same data is shown with real databases.
 
 use super::{Case, Invariant, Name};
 use crate::world::Fact;

@@ -1,9 +1,9 @@
-//! When a rollout is completed or aborted, everything it turned is as it was: the balancer's settings, the services'
-//! running, the door, and every setting that the plan does not keep.
+//! When a rollout is completed or aborted, everything it changed is as it was: the balancer's settings, the services'
+//! running, the lockout, and every setting that the plan does not keep.
 //!
-//! Source: a dump of everything that can be turned, taken before the rollout and at its end. What only a person can
-//! settle (a rollout that needs a restore) is not over. Not stronger: a service that its machine's power loss ended is
-//! compared by whether it starts with the machine. What was taken from a member that people left out stays so, by their name.
+//! Source: a dump of everything that can be changed, taken before the rollout and at its end. What only a person can settle
+//! (a rollout that needs a restore) is not over. Not stronger: a service that its machine's power loss ended is compared by
+//! whether it starts with the machine. What was taken from a member that people left out stays so, by their name.
 
 use super::{Case, Invariant, Name, history::LeftOut};
 use crate::{
@@ -25,7 +25,7 @@ enum Broken {
     FirstStartLeft(MemberName),
 }
 
-/// Everything that a rollout may turn and must give back.
+/// Everything that a rollout may change and must revert.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dump {
     admin: BTreeMap<MemberName, Admin>,
@@ -41,7 +41,6 @@ pub struct ChangesReverted {
 }
 
 impl Dump {
-    /// As it is now.
     pub fn of(world: &World) -> Self {
         let members = world.sites.iter().filter(|(_, site)| site.service != Service::None);
         Self {
@@ -57,7 +56,7 @@ impl Dump {
         self.compare(after).err().map(|broken| broken.to_string()).into_iter().collect()
     }
 
-    /// What is left to give back when people went on without some.
+    /// What is left to revert once members have been excluded.
     fn without(&self, left_out: &LeftOut) -> Self {
         let mut rest = self.clone();
         rest.admin.retain(|member, _| !left_out.has(member));

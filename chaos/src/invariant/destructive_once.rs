@@ -1,9 +1,9 @@
 //! What destroys data is done once: a tool that cannot go on with a half-done schema never begins on one, and a restore
 //! never takes the place of what was written since an earlier one.
 //!
-//! Source: the starts of the tool against the schema it finds, and the database's restores against the opening of its door.
-//! Not stronger: a restore may be done again while nobody could write, and a tool that resumes may resume. There is no
-//! second system here whose data could be met.
+//! Source: the starts of the tool against the schema it finds, and the database's restores against its unlocks. Not
+//! stronger: a restore may be done again while nobody could write, and a tool that resumes may resume. There is no second
+//! system here whose data could be met.
 
 use super::{Case, Invariant, Name};
 use crate::world::{Fact, NEW, OLD};

@@ -44,7 +44,7 @@ pub struct GatesHold {
     served: bool,
     failed_over: bool,
     written_while_locked: bool,
-    /// Rows in the database at the last look.
+    /// Rows in the database at the last check.
     rows: u64,
 }
 
@@ -83,7 +83,8 @@ impl GatesHold {
     }
 
     fn check_begun(&self, by: &EffectId) -> Result<(), Broken> {
-        // Shutting a holder out, and taking out again who was let in too early, wait for nobody.
+        // Locking the migrating node out, and draining a member that was admitted too early, wait
+        // for nobody.
         let locks_out = by.kind == ActionKind::CloseGrant
             || (by.kind == ActionKind::Drain && self.done.contains(&by.step));
         match self.halted {

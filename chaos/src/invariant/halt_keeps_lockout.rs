@@ -1,7 +1,7 @@
-//! A HALT leaves drains and door as they are: until somebody decides, nobody comes back into the balancer and the
+//! A HALT leaves drains and lockout as they are: until somebody decides, nobody comes back into the balancer and the
 //! database lets nobody in who was out.
 //!
-//! Source: the balancer's settings and the database's door, when they change, and when the effect that changed them
+//! Source: the balancer's settings and the database's lockout, when they change, and when the effect that changed them
 //! began. Not stronger: what had begun before the halt goes on to its end, and a halt that a person ended for one of two
 //! failed steps counts as ended.
 

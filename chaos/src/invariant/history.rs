@@ -16,15 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// seconds, and some ticks for clocks that drift. Whoever asked just before a halt or an abort begins at the latest then.
 const MAY_BEGIN_MS: u64 = 2_050;
 
-/// Between the member and whoever left it out.
 const EXCLUDED: &str = " is excluded by ";
 
 /// Who let a rollout that stood still go on, or turned it back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
-    /// A person lets it go on.
     Resume,
-    /// A person lets a failed step be tried again.
     Retry,
     /// A person lets somebody else upgrade, or records that the upgrade is done.
     Takeover,
@@ -32,7 +29,7 @@ pub enum Decision {
     Abort,
     /// A person turns back after it.
     Restore,
-    /// The approved plan lets another grant follow a lost one.
+    /// The approved plan lets another migration attempt follow a lost one.
     Plan,
     /// The approved plan turns back after a failure.
     Automatic,
@@ -44,10 +41,8 @@ pub enum Decision {
     Exclude,
 }
 
-/// What a line tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told<'a> {
-    /// A rollout began.
     Started,
     /// A step was handed out.
     Handed(StepId),
@@ -55,16 +50,12 @@ pub enum Told<'a> {
     Done(StepId),
     /// A member works a shared target from here on.
     Executor {
-        /// Who.
         member: &'a str,
-        /// Which target.
         of: &'a str,
     },
     /// Something is wrong; everything stays as it is.
     Halted,
-    /// A person stopped it.
     Paused,
-    /// It goes on, or back.
     Decided(Decision),
     /// Everybody is said to be at the new version.
     Completed,
@@ -73,21 +64,17 @@ pub enum Told<'a> {
 /// When something was written into the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// Its entry.
     pub index: LogIndex,
     /// When it was first seen anywhere, ms.
     pub at: u64,
 }
 
-/// A line of the history.
 pub struct Line<'a> {
-    /// When.
     pub moment: Moment,
-    /// What it tells.
     pub told: Told<'a>,
 }
 
-/// The lines since the last look that tell something of the above, oldest first.
+/// The lines since the last check that tell something of the above, oldest first.
 pub fn lines<'a>(case: &Case<'a>) -> impl Iterator<Item = Line<'a>> + use<'a> {
     case.seen.iter().filter_map(|observation| match &observation.seen {
         Seen::Event { index, step, text } => {
@@ -142,12 +129,11 @@ fn read(step: Option<StepId>, text: &str) -> Option<Told<'_>> {
     }
 }
 
-/// Members that people have left out: the rollout goes on without them, and owes them nothing.
+/// Excluded members: the rollout goes on without them, and reverts nothing on them.
 #[derive(Debug, Default)]
 pub struct LeftOut(BTreeSet<String>);
 
 impl LeftOut {
-    /// Takes in what is new.
     pub fn learn(&mut self, case: &Case<'_>) {
         for observation in case.seen {
             if let Seen::Event { text, .. } = &observation.seen
@@ -158,7 +144,6 @@ impl LeftOut {
         }
     }
 
-    /// Whether a member is one of them.
     pub fn has(&self, member: &MemberName) -> bool {
         self.0.contains(member.as_str())
     }
@@ -185,7 +170,6 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// Takes in what is new.
     pub fn learn(&mut self, case: &Case<'_>) {
         for line in lines(case) {
             match line.told {

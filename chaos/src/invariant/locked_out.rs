@@ -1,8 +1,9 @@
-//! While a holder may come in, the door is shut on everybody else and nobody else has a session. Nothing is written
+//! While a migrating node may connect, everybody else is locked out and nobody else has a session. Nothing is written
 //! between a backup and the lockout, and no timer of a member that takes part writes into the schema of another release.
 //!
-//! Source: the database's settings and its session list, sampled after every tick. "May come in" is the minted login's
-//! being there, not the group's opinion of the grant. Not stronger: between two ticks (a millisecond) nothing is seen.
+//! Source: the database's settings and its session list, sampled after every tick. "May come in" is the temporary
+//! login's being there, not the group's opinion of the migration attempt. Not stronger: between two ticks (a
+//! millisecond) nothing is seen.
 
 use super::{Case, Invariant, Name, history::LeftOut};
 use crate::world::{Fact, Login, Principal};

@@ -51,17 +51,15 @@ use lockkeeper_core::{
 };
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-/// What an oracle looks at.
 pub struct Case<'a> {
     /// Virtual ms.
     pub now: u64,
-    /// The outside as it is.
     pub world: &'a World,
-    /// Its books since the last look.
+    /// Its books since the last check.
     pub lines: &'a [Line],
-    /// What processes showed since the last look.
+    /// What processes showed since the last check.
     pub seen: &'a [Observation],
-    /// What people asked for since the last look.
+    /// What people asked for since the last check.
     pub wishes: &'a [Wish],
     /// The plan that was approved, and the rollouts known to be its.
     pub approved: Option<&'a (Arc<Plan>, BTreeMap<RolloutId, PlanHash>)>,
@@ -127,7 +125,6 @@ pub enum Name {
 }
 
 impl Name {
-    /// The name in lists and tables.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
@@ -139,14 +136,11 @@ impl fmt::Display for Name {
     }
 }
 
-/// A broken invariant.
 #[derive(Debug)]
 pub struct Violation {
-    /// Which.
     pub name: Name,
     /// When it was noticed, virtual ms.
     pub at: u64,
-    /// What was seen.
     pub broken: Box<dyn std::error::Error>,
 }
 
@@ -156,16 +150,12 @@ impl fmt::Display for Violation {
     }
 }
 
-/// One property.
 trait Invariant {
-    /// Which.
     fn name(&self) -> Name;
 
-    /// Looks at what is new.
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>>;
 }
 
-/// All of them.
 pub struct Invariants {
     all: Vec<Box<dyn Invariant>>,
     broken: BTreeMap<Name, Violation>,
@@ -212,7 +202,6 @@ impl Default for Invariants {
 }
 
 impl Invariants {
-    /// Looks with all of them.
     pub fn look(&mut self, case: &Case<'_>) {
         for invariant in &mut self.all {
             let name = invariant.name();

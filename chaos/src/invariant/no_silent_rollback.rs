@@ -1,11 +1,11 @@
-//! Once an upgrade has begun in the database, nothing goes back by itself: no undoing at all, and the way back over the
-//! restored set only after a person asked for it, or the approved plan has `on_failure = "rollback"`.
+//! Once an upgrade has begun in the database, nothing goes back by itself: no undoing at all, and the rollback by
+//! restore only after a person asked for it, or the approved plan has `on_failure = "rollback"`.
 //!
-//! Between two grants the database alone may get its set back: where a person asked for it, or the approved plan answers
-//! the loss of its upgrader so.
+//! Between two migration attempts the database alone may be restored: where a person asked for it, or the approved plan
+//! answers the loss of its upgrader so.
 //!
 //! Source: the effects where they begin, by the approved plan's lists of steps, the database's audit row of the first
-//! upgrade, what people said, and the history's word that another grant follows by the plan.
+//! upgrade, what people said, and the history's word that another migration attempt follows by the plan.
 
 use super::{
     Case, Invariant, Name,
@@ -32,7 +32,7 @@ enum Broken {
 pub struct NoSilentRollback {
     written: bool,
     asked: bool,
-    /// The set may go back between two grants.
+    /// The backup may be restored between two migration attempts.
     renewed: bool,
 }
 

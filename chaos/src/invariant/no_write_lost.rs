@@ -16,7 +16,7 @@ struct Broken(u64);
 #[derive(Default)]
 pub struct NoWriteLost {
     unattended: bool,
-    /// Rows in the database at the last look.
+    /// Rows in the database at the last check.
     rows: u64,
 }
 

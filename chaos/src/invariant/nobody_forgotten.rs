@@ -1,9 +1,10 @@
-//! Nobody is forgotten. At the end every member is proven to run the rollout's version since it was last stopped. And a
-//! stranger's session is no writer that somebody overlooks: no backup is taken before there was a moment without any.
+//! Nobody is forgotten. At the end every member is verified to run the rollout's version since it was last stopped. And
+//! an unknown client's session is no writer that somebody overlooks: no backup is taken before there was a moment
+//! without any.
 //!
 //! Source: the probes' record, and the database's session list from its first to its last session. Not stronger: who
-//! comes in between that moment and the shutting of the door is put out with everybody else (`door_shut`). A member that
-//! people left out by name is not forgotten.
+//! comes in between that moment and the lockout is put out with everybody else (`door_shut`). A member that people left
+//! out by name is not forgotten.
 
 use super::{Case, Invariant, Name, history::LeftOut};
 use crate::world::{Fact, Principal, Service};
@@ -18,7 +19,7 @@ enum Broken {
     Forgotten { member: MemberName, found: Option<String>, wanted: String },
 }
 
-/// What is followed from the first look on.
+/// What is followed from the first check on.
 struct Books {
     /// Who has how many sessions.
     inside: BTreeMap<Principal, u32>,
@@ -26,7 +27,8 @@ struct Books {
     empty: bool,
     /// The previous line began the first such moment.
     just_emptied: bool,
-    /// What each member was last proven to run; nothing once an effect has stopped it.
+    /// The version that each member last passed its health check with; none once an effect has
+    /// stopped it.
     proven: BTreeMap<MemberName, Option<String>>,
 }
 
@@ -37,7 +39,6 @@ pub struct NobodyForgotten {
 }
 
 impl Books {
-    /// As it is now.
     fn of(case: &Case<'_>) -> Self {
         let mut inside = BTreeMap::new();
         for login in case.world.database.writers() {

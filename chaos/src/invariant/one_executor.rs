@@ -2,9 +2,9 @@
 //! frozen in front of its effect and goes on after a hand-over changes nothing.
 //!
 //! Source: the log of effects where they land, over all hosts, against the history's lines that name executors. The
-//! holder of a grant works in the database too; that is `one_upgrader`'s. Not stronger: a statement that was under way
-//! to the database when its sender was lost is judged by the token it finds there, which `token_monotone` watches.
-//! After an automatic rollback has begun, a late backup or its verification changes nothing that anybody uses.
+//! migrating node works in the database too; that is `one_upgrader`'s. Not stronger: a statement that was under way to
+//! the database when its sender was lost is decided by the token it finds there, which `token_monotone` watches. After
+//! an automatic rollback has begun, a late backup or its verification changes nothing that anybody uses.
 
 use super::{
     Case, Invariant, Name,
@@ -30,7 +30,7 @@ pub struct OneExecutor {
     goes_back: bool,
 }
 
-/// The target, if it is shared and the step is not the holder's own.
+/// The target, if it is shared and the step is not the migrating node's own.
 fn worked(by: &EffectId) -> Option<String> {
     match by.kind {
         ActionKind::CreateLogin | ActionKind::UpgradeDatabase => None,

@@ -1,9 +1,10 @@
-//! Two groups never hold open grants on one database: neither does a copy of all members let a holder in while the
-//! original's may come in, nor the other way round.
+//! Two groups never have open migration attempts on one database: neither does a copy of all members let a migrating node
+//! in while the original's may come in, nor the other way round.
 //!
 //! Source: the logins that the database was told to let in, and by which group. The copy is the simulation's own and does
-//! as little as it can: it lets one holder in, if the ledger allows it to act at all. Not stronger: a copy that acts
-//! before the original does anything more may take the grant away (`docs/internals/decisions/0013-group-incarnation.md`).
+//! as little as it can: it lets one migrating node in, if the fencing table allows it to act at all. Not stronger: a copy
+//! that acts before the original does anything more may take over the migration attempt
+//! (`docs/internals/decisions/0013-group-incarnation.md`).
 
 use super::{Case, Invariant, Name};
 use crate::world::Fact;

@@ -1,5 +1,5 @@
-//! A restore uses the parts of one set only: what a dump holds and what it leaves out come from the same backup, and it is
-//! the one that was proven, not another that was taken under its name afterwards.
+//! A restore uses the parts of one backup only: what a dump holds and what it leaves out come from the same backup, and it
+//! is the one that was verified, not another that was taken under its name afterwards.
 //!
 //! Source: under which token each part was written, as the database's host reads it from the parts that it puts in place.
 //! Not stronger: that a part is whole is shown with real databases, where its digest is compared.
@@ -23,7 +23,7 @@ enum Broken {
 pub struct OneSet {
     /// Under which token a set was written last.
     taken: BTreeMap<String, Token>,
-    /// Under which token it was written when it was proven.
+    /// Under which token it was written when it was verified.
     proven: BTreeMap<String, Token>,
     /// What the present restore has taken its parts from.
     parts: Option<(Token, String)>,

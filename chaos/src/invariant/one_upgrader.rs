@@ -1,9 +1,9 @@
 //! At most one upgrade runs on a database at a time, each token begins at most one, and at most one succeeds on what is
-//! live: a restored set was never upgraded.
+//! live: a restored backup was never upgraded.
 //!
 //! Source: the database's audit rows of begin and end, and the ends of its sessions. A run whose session was ended
-//! counts as out even if its process lives: it can write nothing any more, and `token_monotone` watches that.
-//! Not stronger, because a process without a login is the holder's own affair.
+//! counts as out even if its process lives: it can write nothing any more, and `token_monotone` watches that. Not
+//! stronger, because a process without a login is the migrating node's own affair.
 
 use super::{Case, Invariant, Name};
 use crate::world::{Fact, Principal};

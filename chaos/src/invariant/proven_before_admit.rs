@@ -1,8 +1,8 @@
-//! A member gets requests again only after it was proven since Lockkeeper last started it, and no user is answered by a
-//! release that does not fit the schema.
+//! A member gets requests again only after a health check since Lockkeeper last started it, and no user is answered by
+//! a release that does not fit the schema.
 //!
 //! Source: the probes' record, the balancer's settings and the users' answers. Not stronger: an application that its
-//! machine restarted by itself after the proof is left to the balancer's own checks.
+//! machine restarted by itself after the health check is left to the balancer's own checks.
 
 use super::{Case, Invariant, Name};
 use crate::world::{Admin, Fact};
@@ -19,7 +19,7 @@ enum Broken {
 
 #[derive(Default)]
 pub struct ProvenBeforeAdmit {
-    /// Started by an effect and not proven since.
+    /// Started by an effect with no health check since.
     open: BTreeSet<MemberName>,
 }
 

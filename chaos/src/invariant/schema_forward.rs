@@ -1,5 +1,5 @@
-//! The schema's version never falls, except in a failover or by a recorded restore: of a proven set, behind a shut door, with nobody in
-//! the database.
+//! The schema's version never falls, except in a failover or by a recorded restore: of a verified backup, during the lockout, with
+//! nobody in the database.
 //!
 //! Source: the database's version row, sampled after every tick. Not stronger: a transaction that was rolled back
 //! never showed its version.

@@ -1,4 +1,4 @@
-//! At most one member is between its start and its proof.
+//! At most one member is between its start and its health check.
 //!
 //! Source: the processes' starts and ends, and the probes' record. A start that failed or was lost is over. Not
 //! stronger: starts of a machine by itself (its power came back) are not Lockkeeper's. In a rollback a start has also

@@ -1,10 +1,10 @@
 //! What was done to a target under one token is never followed by an effect under a lower one: a stale executor, plan,
 //! duplicate or reordered message moves nothing.
 //!
-//! Source: the log of effects where they land, over all hosts. Each agent has such a fence of its own; this one is over
-//! all of them. Not stronger: an act that only shuts a door further is allowed under its grant's token by design, and
-//! that is the newest token of the database then. A database's settings are changed by a site's commands, past its ledger:
-//! they are judged among themselves, and the door among what asks the ledger. The stop of a member that is left out comes late on
+//! Source: the log of effects where they land, over all hosts. Each agent has such a fence of its own; this one is over all of
+//! them. Not stronger: an act that only tightens a lockout is allowed under its migration attempt's token by design, and that is
+//! the newest token of the database then. A database's settings are changed by a site's commands, past its fencing table: they
+//! are compared among themselves, and the lockout among what asks that table. The stop of a member that is left out comes late on
 //! purpose.
 
 use super::{

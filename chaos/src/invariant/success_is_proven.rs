@@ -3,7 +3,7 @@
 //!
 //! Source: for each step that is under way the outside is looked at after every tick, by a reading of its own of what the
 //! step promises; when the history says "done", that must have been seen since the step was handed out. Not stronger: what
-//! was so once may have been undone since, by a power loss for example; the members' and the door's last state is
+//! was so once may have been undone since, by a power loss for example; the members' and the lockout's last state is
 //! `owed_settled`'s. Of a member that people left out, only its being taken out of the balancer is asked for.
 
 use super::{
@@ -34,7 +34,7 @@ pub struct SuccessIsProven {
     /// Steps under way, and whether what they promise has been seen.
     open: BTreeMap<StepId, bool>,
     done: BTreeSet<StepId>,
-    /// The balancer's settings before anything began: what an admission gives back.
+    /// The balancer's settings before anything began: what an admission restores.
     before: BTreeMap<MemberName, Admin>,
     left_out: LeftOut,
     /// Members that died at their admission and were not started since.
@@ -135,7 +135,8 @@ impl SuccessIsProven {
                 if let Some(dead) = self.dead.iter().find(|member| !self.left_out.has(member)) {
                     return Err(Broken::Dead(dead.clone()));
                 }
-                // An upgrade whose holder was lost, or that a person recorded, is done by what the schema says.
+                // An upgrade whose migrating node was lost, or that a person recorded, is done by what the
+                // schema says.
                 let checked = |step: &Step| {
                     step.action.kind() == ActionKind::UpgradeDatabase && self.holds(step, world)
                 };
@@ -152,7 +153,8 @@ impl SuccessIsProven {
     }
 }
 
-/// Whether a member was proven since the last look. It may have lost its power in the same moment, and then nothing shows it any more.
+/// Whether a member passed its health check since the last check of invariants. It may have lost power in the same moment, and then
+/// nothing shows it any more.
 fn was_proven(step: &Step, case: &Case<'_>) -> bool {
     let Target::Member(member) = &step.target else { return false };
     let proven = |line: &Line| line.site.as_ref() == Some(member) && matches!(line.fact, Fact::Proved { .. });

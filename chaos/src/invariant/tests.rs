@@ -148,7 +148,7 @@ fn what_is_not_given_back_is_seen() {
     assert_eq!(invariants.broken().map(|v| v.name).collect::<Vec<_>>(), [Name::ChangesReverted]);
 }
 
-/// Books of a made rollout, one look after another; nothing is broken before the first.
+/// Books of a made rollout, one check after another; nothing is broken before the first.
 struct Scenario {
     plan: (Arc<Plan>, BTreeMap<RolloutId, PlanHash>),
     world: World,
@@ -195,7 +195,7 @@ impl Scenario {
         self.plan.0.way(way).iter().find(|step| step.action.kind() == kind).unwrap().clone()
     }
 
-    /// These nights have no audit, which its own law notices.
+    /// These scenarios have no audit, which its own invariant notices.
     fn broken(&self) -> Vec<Name> {
         let names = self.invariants.broken().map(|violation| violation.name);
         names.filter(|name| *name != Name::AuditComplete).collect()
@@ -300,7 +300,8 @@ fn success_without_a_proof_is_seen() {
         scenario.tell(2, Some(&prove), "prove-backup main done");
         assert_eq!(scenario.broken(), broken);
     }
-    // A member that lost its power in the moment in which it was proven shows nothing of that any more.
+    // A member that lost its power in the moment in which it passed its health check shows nothing of
+    // that any more.
     for (proven, broken) in [(true, vec![]), (false, vec![Name::SuccessIsProven])] {
         let mut scenario = Scenario::new();
         scenario.world.sites.values_mut().for_each(|site| site.proved = None);

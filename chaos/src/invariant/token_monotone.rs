@@ -1,8 +1,8 @@
-//! Tokens the database's ledger took never fall, and whoever holds an older one writes nothing after a newer one was
-//! taken: a paused holder that wakes up after a takeover finds its login void.
+//! Tokens the database's fencing table took never fall, and whoever holds an older one writes nothing after a newer
+//! one was taken: a paused migrating node that wakes up after a takeover finds its login void.
 //!
-//! Source: the ledger's row over time and the audit rows of begin and write. Not stronger: an act that only shuts
-//! further may come under an old token and changes no row of the ledger.
+//! Source: the fencing table's row over time and the audit rows of begin and write. Not stronger: an act that only
+//! tightens a lockout may come under an old token and changes no row of the fencing table.
 
 use super::{Case, Invariant, Name};
 use crate::world::Fact;

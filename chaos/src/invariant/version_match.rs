@@ -1,6 +1,6 @@
 //! No member runs a release against a schema that the release does not fit, and Lockkeeper starts none that would. So no
 //! application writes into a database that was upgraded and opened without it: whoever has a session writes, and one that was
-//! cut off has one again as soon as its link is back and the door open.
+//! cut off has one again as soon as its link is back and the database unlocked.
 //!
 //! Source: each member's running release and its session, and the database's version row, sampled after every tick; the
 //! releases that effects start. The application's own refusal to serve is not relied on. Not stronger: an application that

@@ -10,7 +10,6 @@ use tokio::sync::{oneshot, watch};
 /// A proposal without an answer is given up then, as by the Raft shell.
 const GIVE_UP: Duration = Duration::from_secs(4);
 
-/// See the module.
 pub struct LightConsensus {
     pub me: MemberName,
     pub ether: Ether,

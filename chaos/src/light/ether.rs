@@ -29,7 +29,6 @@ const SAID_MAX: usize = 48;
 #[derive(Clone)]
 pub struct Ether(Arc<Mutex<Medium>>);
 
-/// A process's ends of its channels.
 pub struct Ends {
     /// What it is to apply.
     pub fed: mpsc::UnboundedReceiver<Fed>,
@@ -39,7 +38,6 @@ pub struct Ends {
     pub calls: mpsc::UnboundedReceiver<Call>,
 }
 
-/// What an ether is made of.
 pub struct MakeEther {
     /// Decides delays, losses and elections.
     pub seed: u64,
@@ -102,7 +100,6 @@ impl Ether {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Everything moves on to `now`.
     pub fn step(&self, now: u64) {
         let mut inner = self.lock();
         inner.now = now;
@@ -130,7 +127,6 @@ impl Ether {
         Ends { fed: fed_end, leadership: leadership_end, calls: calls_end }
     }
 
-    /// A process ended.
     pub fn detach(&self, name: &MemberName) {
         let mut inner = self.lock();
         if let Some(at) = inner.place(name) {
@@ -139,7 +135,6 @@ impl Ether {
         }
     }
 
-    /// A process stands still or goes on.
     pub fn set_frozen(&self, name: &MemberName, frozen: bool) {
         let mut inner = self.lock();
         if let Some(at) = inner.place(name) {

@@ -11,7 +11,6 @@ use lockkeeper_proto::port::{Clock, Group, GroupError, Proposal, View};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
-/// See the module.
 pub struct LightGroup {
     pub me: MemberName,
     pub local: Arc<LocalGroup>,

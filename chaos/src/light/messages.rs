@@ -11,7 +11,6 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tonic::Status;
 
-/// Bytes of a committed command.
 pub type Bytes = Arc<[u8]>;
 
 /// What a process is fed by the log.
@@ -26,13 +25,10 @@ pub enum Fed {
 /// What is asked of a process, and where its answer goes. A duplicated message has nobody who waits.
 #[derive(Debug)]
 pub struct Call {
-    /// Who asks.
     pub from: MemberName,
-    /// What.
     pub ask: Ask,
 }
 
-/// See [`Call`].
 #[derive(Debug)]
 pub enum Ask {
     /// Commit this; you lead, I believe.
@@ -41,11 +37,8 @@ pub enum Ask {
     ReadIndex(oneshot::Sender<Result<LogIndex, ConsensusError>>),
     /// I am alive.
     Beat(Beat),
-    /// A person reads the status.
     Status(oneshot::Sender<Result<String, Status>>),
-    /// A person plans.
     Plan(String, Strategy, oneshot::Sender<Result<(String, String), Status>>),
-    /// A person changes something.
     Change(Box<Proposal>, oneshot::Sender<Result<ChangeAnswer, Status>>),
 }
 

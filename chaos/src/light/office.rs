@@ -39,7 +39,6 @@ async fn answered<T>(answer: oneshot::Receiver<Result<T, Status>>) -> Result<T, 
 }
 
 impl LightOffice {
-    /// To `agent`.
     pub fn new(me: MemberName, role: Role, agent: MemberName, ether: Ether) -> Self {
         Self { me, role, agent, ether }
     }
@@ -58,7 +57,6 @@ impl LightOffice {
         answered(waits).await
     }
 
-    /// Any change.
     pub async fn change(&self, id: String, command: Command) -> Result<ChangeAnswer, Status> {
         let actor = Actor { name: self.me.to_string(), role: self.role, via: self.agent.to_string() };
         let proposal = Proposal { id: RequestId(id), actor: Some(actor), trace: String::new(), command };
@@ -67,7 +65,6 @@ impl LightOffice {
         answered(waits).await
     }
 
-    /// Puts a cluster file into force.
     pub async fn cluster_apply(
         &self,
         id: String,
@@ -90,7 +87,6 @@ impl LightOffice {
         }
     }
 
-    /// Signs a plan.
     pub async fn approve(&self, id: String, text: &str, reference: String) -> Result<ChangeAnswer, Status> {
         match read_plan("the plan", text) {
             Ok(plan) => {
@@ -100,7 +96,6 @@ impl LightOffice {
         }
     }
 
-    /// Starts a plan.
     pub async fn apply(&self, id: String, text: &str) -> Result<ChangeAnswer, Status> {
         match read_plan("the plan", text) {
             Ok(plan) => {
@@ -111,7 +106,6 @@ impl LightOffice {
         }
     }
 
-    /// Pauses, resumes, aborts.
     pub async fn control(&self, id: String, what: Control, reason: String) -> Result<ChangeAnswer, Status> {
         let command = match what {
             Control::Pause => Command::Pause { reason },
@@ -173,7 +167,6 @@ impl LightOffice {
         self.change(id, Command::ExcludeInstance { instance, reason }).await
     }
 
-    /// Lets a step be tried again.
     pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         self.change(id, Command::Retry { step: StepId(step) }).await
     }

@@ -49,7 +49,6 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
 use tonic::Status;
 
-/// Why a process ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error("journal: {0}")]
@@ -74,7 +73,6 @@ pub async fn run(process: Process, ether: Ether) {
     }
 }
 
-/// What the tasks of a process share.
 struct Inside {
     process: Process,
     ether: Ether,

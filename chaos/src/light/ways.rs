@@ -1,6 +1,5 @@
 //! One direction between two machines.
 
-/// What happens to messages on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Way {
     /// The share that is lost.

@@ -29,18 +29,14 @@ pub struct Node {
     pub outside: Outside,
 }
 
-/// Something that can happen.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Act {
     /// The leader or a person commits this.
     Commit(Option<Actor>, Box<Command>),
-    /// An agent begins an effect.
     Begin(AttemptRef),
     /// The upgrade writes a part.
     Touch,
-    /// An effect lands.
     Land(AttemptRef),
-    /// An agent reports.
     Report(AttemptRef, Box<OutcomeResult>),
 }
 
@@ -247,7 +243,7 @@ impl Node {
         Ok(Some(node))
     }
 
-    /// A new grant has a token above every earlier one.
+    /// A new migration attempt has a token above every earlier one.
     fn check_grants(&self, before: &Node) -> Result<(), Broken> {
         let grants = |node: &Node| node.state.rollout.as_ref().map(|r| r.grants.clone()).unwrap_or_default();
         let old = grants(before);

@@ -11,7 +11,6 @@ use std::{collections::BTreeSet, fmt::Write as _};
 /// The first half of the digest; two of some hundred thousand nodes share it by no chance worth naming.
 pub type Key = [u8; 16];
 
-/// The key of a node.
 pub fn key(state: &State, outside: &Outside) -> Key {
     let ranks = ranks(state, outside);
     let rank = |token: &Token| ranks.iter().position(|other| other == token).unwrap_or(usize::MAX);

@@ -26,12 +26,10 @@ pub enum Service {
     Stopped,
 }
 
-/// A law that was broken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
     /// The invariant's name, as in the project's list.
     pub law: &'static str,
-    /// What was seen.
     pub text: String,
 }
 
@@ -39,20 +37,19 @@ fn broken(law: &'static str, text: impl Into<String>) -> Result<(), Broken> {
     Err(Broken { law, text: text.into() })
 }
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outside {
     /// 0 old, 1 half-done, 2 new.
     pub schema: u8,
-    /// A backup set was proven.
+    /// A backup set was verified.
     pub saved: bool,
     /// Ordinary logins may come in.
     pub open: bool,
-    /// The minted login that may come in.
+    /// The temporary login that may come in.
     pub admitted: Option<Token>,
-    /// The highest token the grant ledger took.
+    /// The highest token the fencing table took.
     pub fencing_table: Option<Token>,
-    /// The grant of that token is closed; a closed one never opens again.
+    /// The migration attempt of that token is closed; a closed one never opens again.
     pub closed: bool,
     /// Upgrades with a session.
     pub inside: BTreeSet<Token>,
@@ -95,7 +92,7 @@ impl Outside {
         }
     }
 
-    /// What the judge would say.
+    /// What the schema check would say.
     pub const fn verdict(&self) -> Verdict {
         match self.schema {
             0 => Verdict::Untouched,
@@ -131,7 +128,6 @@ impl Outside {
         self.schema = 1;
     }
 
-    /// The effect lands.
     pub fn land(&mut self, attempt: &AttemptRef, step: &Step) -> Result<(), Broken> {
         let token = attempt.token;
         let landed = match &step.action {
@@ -247,7 +243,7 @@ impl Outside {
         Ok(())
     }
 
-    /// The ledger takes no token below the highest.
+    /// The fencing table takes no token below the highest.
     fn claim(&mut self, token: Token) -> bool {
         let takes = self.fencing_table.is_none_or(|highest| token >= highest);
         if takes {

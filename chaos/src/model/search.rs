@@ -19,38 +19,30 @@ use std::{
 /// Searches at the same time.
 const WORKERS: usize = 2;
 
-/// What is to be searched.
 #[derive(Debug, Clone, Copy)]
 pub struct Search {
     /// New nodes from each starting point, at most.
     pub each: usize,
-    /// A bug that is planted.
     pub plant: Option<Planted>,
 }
 
 /// A broken law, with the shortest way to it from its starting point.
 #[derive(Debug, Clone)]
 pub struct Counterexample {
-    /// What does not hold.
     pub broken: Broken,
-    /// The way.
     pub way: Vec<String>,
 }
 
-/// What was found.
 #[derive(Debug, Default)]
 pub struct Found {
     /// Starting points: all nodes of an uneventful rollout.
     pub starts: usize,
-    /// Different nodes.
     pub nodes: usize,
-    /// Acts that were tried.
     pub acts: usize,
     /// Of the longest ways from each starting point the shortest and the longest.
     pub depth: Option<(usize, usize)>,
     /// Ends that were reached: rollouts that are over.
     pub ends: usize,
-    /// A broken law, if one was.
     pub counterexample: Option<Counterexample>,
     /// Why there was nothing to search.
     pub fault: Option<String>,
@@ -73,7 +65,6 @@ impl fmt::Display for Found {
     }
 }
 
-/// Searches.
 pub fn search(ask: Search) -> Found {
     let mut found = Found::default();
     // By thread, so that other searches of this process are not touched.

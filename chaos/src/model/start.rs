@@ -22,12 +22,10 @@ use lockkeeper_core::{
     version::Version,
 };
 
-/// Who is behind a command of a person.
 pub fn person(name: &str, role: Role) -> Option<Actor> {
     Some(Actor { name: name.into(), role, via: "n1".into() })
 }
 
-/// Commits a command at the next index.
 pub fn commit(state: &mut State, actor: Option<Actor>, command: Command) -> Reply {
     let index = LogIndex(state.applied.0 + 1);
     let id = RequestId(format!("model/{index}"));

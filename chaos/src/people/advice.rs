@@ -7,36 +7,29 @@ use serde_json::Value;
 /// One thing that waits, as the API tells it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wait {
-    /// What.
     pub subject: String,
     /// The word with a page.
     pub code: String,
-    /// A sentence.
     pub text: String,
     /// Since when, unix ms.
     pub since: u64,
     /// Who can end it.
     pub owner: String,
-    /// What to do.
     pub remedy: String,
     /// The same as data, the best first.
     pub actions: Vec<Offer>,
 }
 
-/// What a status says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
     /// `running`, `halted` and so on; none without any rollout.
     pub state: Option<String>,
-    /// The rollout's number.
     pub rollout: Option<u64>,
-    /// Its plan's hash.
     pub plan: Option<String>,
-    /// Everything that waits.
     pub waits: Vec<Wait>,
 }
 
-/// Of a status what is looked at here; a whole night of statuses is read, and most of each is about steps that are done.
+/// The parts of a status that are used here. A run reads many, and most of each is about steps that are done.
 #[derive(Deserialize)]
 struct Told {
     rollout: Option<ToldRollout>,

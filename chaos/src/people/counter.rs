@@ -8,12 +8,10 @@ use tonic::Status;
 /// People override the check before a rollback: the invariants must also hold for one that begins while a member is away.
 const ANYWAY: bool = true;
 
-/// One agent's counter.
 #[derive(Clone)]
 pub enum Counter {
     /// HTTP/2 by the shipped client.
     Client(OperatorClient),
-    /// The ether.
     Office(LightOffice),
 }
 
@@ -26,7 +24,6 @@ impl Counter {
         }
     }
 
-    /// Makes a plan.
     pub async fn plan(&self, to: String, strategy: Strategy) -> Result<Planned, Status> {
         match self {
             Counter::Client(client) => client.plan(to, strategy.as_str().into(), false).await,
@@ -37,7 +34,6 @@ impl Counter {
         }
     }
 
-    /// Puts the cluster file into force.
     pub async fn cluster_apply(
         &self,
         id: String,
@@ -51,7 +47,6 @@ impl Counter {
         }
     }
 
-    /// Signs a plan.
     pub async fn approve(&self, id: String, plan: String) -> Result<ChangeAnswer, Status> {
         let reference = "CHG-1".to_owned();
         match self {
@@ -60,7 +55,6 @@ impl Counter {
         }
     }
 
-    /// Starts a plan.
     pub async fn apply(&self, id: String, plan: String) -> Result<ChangeAnswer, Status> {
         match self {
             Counter::Client(client) => client.apply(id, plan, false, Vec::new()).await,
@@ -68,7 +62,6 @@ impl Counter {
         }
     }
 
-    /// Pauses, resumes, aborts.
     pub async fn control(&self, id: String, what: Control) -> Result<ChangeAnswer, Status> {
         let reason = "as ordered".to_owned();
         match self {
@@ -136,7 +129,6 @@ impl Counter {
         }
     }
 
-    /// Lets a step be tried again.
     pub async fn retry(&self, id: String, step: u32) -> Result<ChangeAnswer, Status> {
         match self {
             Counter::Client(client) => client.retry(id, step).await,

@@ -28,7 +28,6 @@ const LATE_APPROVAL: Millis = Millis(1_500);
 /// Times a call is repeated with the same id before a person gives up for now.
 const TRIES: u32 = 8;
 
-/// See the module.
 pub struct Desk {
     me: Person,
     people: People,
@@ -39,7 +38,6 @@ pub struct Desk {
 }
 
 impl Desk {
-    /// A person's desk.
     pub const fn new(me: Person, people: People, clients: Vec<Counter>, clock: SimClock) -> Self {
         Self { me, people, clients, clock, requests: 0, turn: 0 }
     }
@@ -95,7 +93,7 @@ impl Desk {
         last
     }
 
-    /// The cluster file is put into force; the plan, when there is one, is approved.
+    /// Applies the cluster file, and approves the plan once there is one.
     pub async fn administer(&mut self, cluster: &Cluster) {
         loop {
             let (text, profile) = (cluster.text.clone(), cluster.profile.clone());
@@ -180,7 +178,7 @@ impl Desk {
                     inner.plan_text = Some(planned.plan.clone());
                     return planned.plan;
                 }
-                // Facts are still coming in, or the cluster file is not in force yet.
+                // Facts are still coming in, or the cluster file has not been applied yet.
                 Err(_) => {
                     if planned.faults.contains("upgrades are needed") {
                         to = story.target();
@@ -324,7 +322,7 @@ impl Desk {
             _ => return None,
         };
         match answer {
-            // No way back is left in this rollout.
+            // This rollout can no longer be rolled back.
             Ok(ChangeAnswer::Reply(Reply::Rejected(rejection @ Rejection::BadPlan(_)))) => {
                 Some(Outcome::NeedsPerson(rejection.code().to_owned()))
             }

@@ -32,7 +32,7 @@ impl People {
     }
 
     /// Who is to be left out now, and whether its host is off. Where it must be off first, its plug is pulled now, and the
-    /// word is said at the next look.
+    /// word is said at the next check.
     pub(super) fn leaves_out(&self, advice: &Advice) -> Option<(MemberName, bool)> {
         let mut inner = self.lock();
         for (name, must_be_off) in advice.without() {

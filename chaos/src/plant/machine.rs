@@ -23,7 +23,6 @@ use std::{cell::Cell, sync::Arc};
 /// Every so many entries [`Planted::ApplyDrifts`] shows.
 const DRIFTS_EVERY: u64 = 61;
 
-/// One bug.
 pub(super) struct InMachine {
     planted: Planted,
     applied: Cell<u64>,

@@ -19,7 +19,6 @@ use tokio::{
 };
 use turmoil::net::{TcpListener, TcpStream};
 
-/// The port every agent listens on.
 pub const PORT: u16 = 7440;
 
 /// Bytes between card and process that nobody has read yet; then the sender waits.
@@ -28,7 +27,6 @@ const SOCKET_BUFFER: usize = 64 << 10;
 /// How long a card waits for the other side's hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A process asks its card for a connection.
 pub struct Dial {
     /// Name of the machine at the other end.
     pub to: String,
@@ -76,7 +74,6 @@ impl Card {
         state.dials.clear();
     }
 
-    /// Asks for a connection.
     pub fn dial(&self, dial: Dial) {
         self.state().dials.push_back(dial);
         self.wake.notify_one();
@@ -98,7 +95,7 @@ impl Card {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The card's software, run by turmoil; begins anew when the machine is switched on.
+    /// The card's software, run by turmoil; begins again when the machine is switched on.
     pub async fn run(self) -> turmoil::Result {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;
         loop {

@@ -45,12 +45,11 @@ pub struct MachineTime {
 }
 
 impl MachineTime {
-    /// The machine is switched on at `now`: its boot clock begins anew.
+    /// The machine is switched on at `now`: its boot clock begins again.
     pub fn switch_on(&self, now: u64) {
         self.switched_on.store(now, Ordering::Relaxed);
     }
 
-    /// Sets the wall clock's difference.
     pub fn set_skew(&self, ms: i64) {
         self.skew.store(ms, Ordering::Relaxed);
     }

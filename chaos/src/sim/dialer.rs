@@ -18,7 +18,6 @@ pub struct SimDialer {
 }
 
 impl SimDialer {
-    /// Over a machine's card.
     pub fn new(card: Card, places: Arc<BTreeMap<String, String>>) -> Self {
         Self { card, places }
     }

@@ -151,7 +151,6 @@ impl Power {
         self.switch().fuse = Some(count);
     }
 
-    /// Whether the power is off.
     pub fn is_off(&self) -> bool {
         self.switch().off
     }
@@ -233,7 +232,6 @@ impl Switch {
     }
 }
 
-/// The file under the Raft store.
 #[derive(Debug, Clone)]
 pub struct SimStore {
     power: Power,
@@ -283,7 +281,6 @@ impl redb::StorageBackend for SimStore {
     }
 }
 
-/// The file under the journal.
 #[derive(Debug)]
 pub struct SimFile {
     power: Power,

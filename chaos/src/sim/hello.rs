@@ -16,22 +16,18 @@ const LINE_MAX: usize = 256;
 pub struct Hello(pub PeerIdentity);
 
 impl Hello {
-    /// A node's.
     pub fn node(cluster: &ClusterId, name: &MemberName) -> Self {
         Self(PeerIdentity::Node { cluster: cluster.clone(), name: name.clone(), incarnation: Incarnation(1) })
     }
 
-    /// An operator's.
     pub fn operator(cluster: &ClusterId, name: &ActorName, role: Role) -> Self {
         Self(PeerIdentity::Operator { cluster: cluster.clone(), name: name.clone(), role })
     }
 
-    /// Says it.
     pub async fn write(&self, wire: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         wire.write_all(self.line()?.as_bytes()).await
     }
 
-    /// Hears it.
     pub async fn read(wire: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let mut line = Vec::new();
         loop {

@@ -11,7 +11,6 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// How a machine stands still.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pause {
     /// Stopped by a signal: its timers are due at once when it goes on.
@@ -25,15 +24,11 @@ struct Process {
     main: JoinHandle<()>,
 }
 
-/// A simulated machine.
 pub struct Machine {
     /// Its name in the cluster file.
     pub name: String,
-    /// Its network card.
     pub card: Card,
-    /// Its power switch and disks.
     pub power: Power,
-    /// Its clocks.
     pub time: Arc<MachineTime>,
     process: Option<Process>,
     paused: Option<(Pause, u64)>,
@@ -62,7 +57,6 @@ impl Machine {
         self.seed ^ self.starts.wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 
-    /// Starts a process.
     pub fn start(
         &mut self,
         seed: u64,
@@ -98,12 +92,10 @@ impl Machine {
         self.process = None;
     }
 
-    /// Whether a process is there, paused or not.
     pub const fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Whether it stands still, and how.
     pub fn paused(&self) -> Option<Pause> {
         self.paused.map(|(pause, _)| pause)
     }

@@ -28,7 +28,6 @@ impl Recording {
     }
 }
 
-/// A recording being made.
 #[derive(Debug)]
 pub struct Recorder {
     recording: Recording,

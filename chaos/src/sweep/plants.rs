@@ -11,10 +11,8 @@ pub const SEEDS: u64 = 200;
 /// Where each was caught when it was last looked for.
 const KNOWN: &str = include_str!("../../plants.txt");
 
-/// What became of one planted bug.
 #[derive(Debug)]
 pub struct Hunt {
-    /// The bug.
     pub plant: Planted,
     /// Runs it took.
     pub runs: u64,

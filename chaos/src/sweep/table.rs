@@ -5,14 +5,12 @@ use crate::{paths::Path, plant::Planted, tier::Tier};
 use std::{collections::BTreeMap, fmt::Write as _};
 use strum::VariantArray as _;
 
-/// What a sweep came to.
 #[derive(Debug, Default)]
 pub struct Table {
-    /// Seeds run.
     pub seeds: usize,
     /// Seeds in which something did not hold.
     pub failed: Vec<u64>,
-    /// Seeds with a fault inside an open grant.
+    /// Seeds with a fault inside an open migration attempt.
     pub in_grant: usize,
     /// Faults that struck, by kind.
     pub faults: BTreeMap<String, usize>,
@@ -21,7 +19,6 @@ pub struct Table {
     text: String,
 }
 
-/// Counts what the runs reported.
 pub fn table(runs: &[Ran], plant: Option<Planted>) -> Table {
     let mut table = Table { seeds: runs.len(), ..Table::default() };
     let (mut virtual_ms, mut failures) = (0, String::new());

@@ -30,16 +30,13 @@ impl fmt::Display for Admin {
 }
 
 impl Admin {
-    /// Reads the word back.
     pub fn parse(word: &str) -> Option<Self> {
         [Admin::Ready, Admin::Drain, Admin::Maint].into_iter().find(|admin| admin.to_string() == word)
     }
 }
 
-/// A server of the balancer.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// What it was told.
     pub admin: Admin,
     /// Whether its last check passed.
     pub up: bool,
@@ -54,10 +51,8 @@ impl Server {
     }
 }
 
-/// The balancer.
 #[derive(Debug)]
 pub struct Balancer {
-    /// Its servers, by member.
     pub servers: BTreeMap<MemberName, Server>,
     /// What it was told about its maintenance answer.
     pub answer: Admin,
@@ -75,7 +70,6 @@ impl Balancer {
 }
 
 impl World {
-    /// Changes what the balancer was told about a member.
     pub fn set_admin(&mut self, member: &MemberName, to: Admin, by: &super::EffectId) {
         let Some(server) = self.balancer.servers.get_mut(member) else { return };
         let (from, sessions) = (server.admin, server.sessions());

@@ -10,106 +10,175 @@ use std::fmt;
 /// What an effect calls itself: the attempt it belongs to, as the agent said it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EffectId {
-    /// Which rollout.
     pub rollout: RolloutId,
-    /// Which step.
     pub step: StepId,
-    /// Which try.
     pub attempt: Attempt,
-    /// Its token.
     pub token: Token,
-    /// What kind of action.
     pub kind: ActionKind,
-    /// On what.
     pub target: Target,
 }
 
-/// One thing that happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact {
     /// An agent ordered its host to carry the effect out.
     Begun,
     /// The effect was carried out and changed something (or would have, had it not been so already).
-    Effect { changed: bool },
+    Effect {
+        changed: bool,
+    },
     /// A release directory was filled.
-    Staged { version: String },
+    Staged {
+        version: String,
+    },
     /// The link to the release in use was moved.
-    Linked { version: String },
+    Linked {
+        version: String,
+    },
     /// A service began to start, by an effect or by its machine's switching on or a person's hand.
-    Starting { version: String, by_itself: bool },
+    Starting {
+        version: String,
+        by_itself: bool,
+    },
     /// A service answers.
-    Serving { version: String },
+    Serving {
+        version: String,
+    },
     /// A service refused to serve: its release does not fit the schema.
-    Refused { version: String, schema: u32 },
+    Refused {
+        version: String,
+        schema: u32,
+    },
     /// A timer wrote into a schema that is not that of its release.
-    TimerMisfit { version: String, schema: u32 },
+    TimerMisfit {
+        version: String,
+        schema: u32,
+    },
     /// A service began to stop.
-    Stopping { sessions: u32 },
-    /// A service has ended.
+    Stopping {
+        sessions: u32,
+    },
     Ended,
     /// A slow status page answered, or was not waited for any longer.
-    Page { in_time: bool },
-    /// A member was proven by its probes, without a break for the whole time.
-    Proved { version: String },
+    Page {
+        in_time: bool,
+    },
+    /// A member passed its health check, without a break for the whole time.
+    Proved {
+        version: String,
+    },
     /// The balancer's setting of a member was changed.
-    Admin { from: Admin, to: Admin, sessions: u32 },
+    Admin {
+        from: Admin,
+        to: Admin,
+        sessions: u32,
+    },
     /// The balancer ended sessions that did not end in time.
-    Forced { sessions: u32 },
+    Forced {
+        sessions: u32,
+    },
     /// A request was answered by this member, or not.
-    Answer { version: String, well: bool },
-    /// The door was shut on everybody but infrastructure.
+    Answer {
+        version: String,
+        well: bool,
+    },
+    /// Everybody but infrastructure was locked out.
     LockedOut,
-    /// The door was opened again.
     Unlocked,
-    /// The grant ledger took a token.
-    FencingTable { token: Token, state: FencingState },
-    /// The grant ledger refused a token that is below the highest.
-    FencingRefused { token: Token, highest: Token },
-    /// A login was made for a grant's holder.
-    MigrationAdmitted { token: Token, migrating_node: MemberName },
+    /// The fencing table took a token.
+    FencingTable {
+        token: Token,
+        state: FencingState,
+    },
+    /// The fencing table refused a token that is below the highest.
+    FencingRefused {
+        token: Token,
+        highest: Token,
+    },
+    /// A temporary login was created for the migrating node.
+    MigrationAdmitted {
+        token: Token,
+        migrating_node: MemberName,
+    },
     /// That login is gone and its sessions with it; the schema was so then.
-    MigrationLockedOut { token: Token, schema: u32 },
-    /// A session began.
-    Connected { who: Principal },
+    MigrationLockedOut {
+        token: Token,
+        schema: u32,
+    },
+    Connected {
+        who: Principal,
+    },
     /// A session ended or was ended.
-    Disconnected { who: Principal },
+    Disconnected {
+        who: Principal,
+    },
     /// Nobody can write, as the session list says.
     NoWriters,
-    /// A backup set was taken.
-    BackupTaken { set: String, rows: u64 },
-    /// A backup set was proven by restoring it.
-    BackupProven { set: String },
-    /// A backup set was not what the database holds, so it is not proven.
-    BackupRefused { set: String },
-    /// A proven set took the database's place.
-    Restored { set: String, rows: u64 },
+    BackupTaken {
+        set: String,
+        rows: u64,
+    },
+    /// A backup set was verified by restoring it.
+    BackupProven {
+        set: String,
+    },
+    /// A backup set was not what the database holds, so it is not verified.
+    BackupRefused {
+        set: String,
+    },
+    /// A verified backup took the database's place.
+    Restored {
+        set: String,
+        rows: u64,
+    },
     /// A part of a set was put into the restored database; the backup under this token wrote it.
-    PartRestored { part: Part, set: String, taken: Token },
+    PartRestored {
+        part: Part,
+        set: String,
+        taken: Token,
+    },
     /// The upgrade tool was started as a unit.
-    UnitStarted { unit: String },
+    UnitStarted {
+        unit: String,
+    },
     /// An upgrade began in the database.
-    UpgradeBegan { token: Token, migrating_node: MemberName },
+    UpgradeBegan {
+        token: Token,
+        migrating_node: MemberName,
+    },
     /// It wrote.
-    UpgradeWrote { token: Token },
+    UpgradeWrote {
+        token: Token,
+    },
     /// It was refused: its login is void.
-    UpgradeRefused { token: Token },
+    UpgradeRefused {
+        token: Token,
+    },
     /// It ended in the database.
-    UpgradeEnded { token: Token, well: bool, schema: u32 },
+    UpgradeEnded {
+        token: Token,
+        well: bool,
+        schema: u32,
+    },
     /// Its run stays in service.
     Stayed,
     /// The login that such a run had kept is gone.
     StayEnded,
-    /// A machine lost its power or came on again.
-    Power { on: bool },
-    /// A machine was frozen or thawed.
-    Frozen { frozen: bool },
-    /// A statement to the ledger was held up on its way; whoever sent it does not wait for it.
-    Late { ms: u64 },
-    /// A copy of the group let its holder in.
+    Power {
+        on: bool,
+    },
+    Frozen {
+        frozen: bool,
+    },
+    /// A statement to the fencing table was held up on its way; whoever sent it does not wait for
+    /// it.
+    Late {
+        ms: u64,
+    },
+    /// A copy of the group let its migrating node in.
     TwinAdmitted,
-    /// The ledger did not take a copy of the group for the group.
+    /// The fencing table did not take a copy of the group for the group.
     TwinRefused,
-    /// The copy is off, and its holder out.
+    /// The copy is off, and its migrating node out.
     TwinOut,
     /// A standby was promoted, with this schema and this highest token in its fencing table.
     FailedOver {
@@ -121,10 +190,11 @@ pub enum Fact {
         lost_restore: bool,
     },
     /// An effect went wrong, as ordered.
-    Misfortune { what: String },
+    Misfortune {
+        what: String,
+    },
 }
 
-/// A line of the books.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
     /// When, virtual ms.
@@ -133,7 +203,6 @@ pub struct Line {
     pub site: Option<MemberName>,
     /// By which effect; none for what happens by itself.
     pub by: Option<EffectId>,
-    /// What.
     pub fact: Fact,
 }
 
@@ -144,12 +213,10 @@ pub struct Books {
 }
 
 impl Books {
-    /// Adds a line.
     pub fn write(&mut self, line: Line) {
         self.lines.push(line);
     }
 
-    /// All lines.
     pub fn lines(&self) -> &[Line] {
         &self.lines
     }

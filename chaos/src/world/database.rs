@@ -1,4 +1,5 @@
-//! The shared database: schema, door, grant ledger, sessions, backups. Its only protection is what is asked of it.
+//! The shared database: schema, lockout, fencing table, sessions, backups. Its only protection is what is asked of
+//! it.
 
 use super::{Fact, World};
 use lockkeeper_core::{
@@ -10,41 +11,32 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long the engine keeps the session of a machine that vanished.
 pub const GHOST_MS: u64 = 1_500;
 
-/// Names a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionId(pub u64);
 
-/// With what somebody logs in.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Login {
     /// The application's login on a member.
     App(MemberName),
-    /// The login minted for a grant.
+    /// The temporary login of a migration attempt.
     Grant {
-        /// Who holds it.
         migrating_node: MemberName,
-        /// Under which token.
         token: Token,
-        /// What the holder's secret proves.
+        /// What the migrating node's secret is checked against.
         verifier: String,
     },
-    /// Somebody nobody knows.
     UnknownClient,
 }
 
 /// Who has a session, for the books.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Principal {
-    /// The application on a member.
     App(MemberName),
-    /// The holder of a grant.
     Migration(MemberName, Token),
-    /// Somebody nobody knows.
     UnknownClient,
 }
 
 impl Login {
-    /// Who that is.
     pub fn principal(&self) -> Principal {
         match self {
             Login::App(member) => Principal::App(member.clone()),
@@ -56,21 +48,19 @@ impl Login {
     }
 }
 
-/// One session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
-    /// Logged in with this.
     pub login: Login,
     /// Its machine vanished; the engine notices then.
     pub ends: Option<u64>,
 }
 
-/// Where a grant stands in the ledger.
+/// Where a migration attempt stands in the fencing table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FencingState {
-    /// The holder may come in.
+    /// The migrating node may come in.
     Open,
-    /// The holder is out.
+    /// The migrating node is out.
     Closed,
 }
 
@@ -84,17 +74,14 @@ pub enum Part {
 }
 
 impl Part {
-    /// Every part.
     pub const ALL: [Part; 2] = [Part::Dump, Part::Settings];
 }
 
-/// The set of an earlier rollout; it lies beside the others.
+/// The backup of an earlier rollout; it lies beside the others.
 pub const EARLIER: &str = "lk-main-earlier";
 
-/// The database.
 #[derive(Debug)]
 pub struct Database {
-    /// The schema's version.
     pub schema: u32,
     /// Statements that migrations have executed.
     pub statements: u64,
@@ -106,17 +93,16 @@ pub struct Database {
     pub replication: String,
     /// Whether ordinary logins may come in.
     pub open: bool,
-    /// The minted login that may come in.
+    /// The temporary login that may come in.
     pub admitted: Option<(MemberName, Token, String)>,
-    /// The same, left to a first start when its grant was closed.
+    /// The same, left to a first start when its migration attempt was closed.
     pub kept: Option<(MemberName, Token, String)>,
-    /// The grant ledger's row.
+    /// The fencing table's row.
     pub fencing_table: Option<(Token, FencingState)>,
-    /// The grant that was closed last; it never opens again.
+    /// The migration attempt that was closed last; it never opens again.
     pub closed: Option<Token>,
     /// The last effect of the group, as whoever did it called it.
     pub mark: Option<Mark>,
-    /// Present sessions.
     pub sessions: BTreeMap<SessionId, Session>,
     /// Rows the application has written.
     pub rows: u64,
@@ -130,14 +116,14 @@ pub struct Database {
     pub proven: BTreeSet<String>,
     /// The token of the restore that put a set in its place.
     pub restored: Option<Token>,
-    /// Rows when the door was last opened.
+    /// Rows at the last unlock.
     pub opened: Option<u64>,
     next_session: u64,
     next_row: u64,
 }
 
 impl Database {
-    /// With the old schema and an open door.
+    /// With the old schema, and unlocked.
     pub fn new() -> Self {
         Self {
             schema: super::OLD.1,
@@ -197,7 +183,7 @@ impl Default for Database {
 }
 
 impl World {
-    /// Logs in, if the door lets it.
+    /// Logs in, unless the lockout prevents it.
     pub fn log_in(&mut self, site: &MemberName, login: Login) -> Option<SessionId> {
         if self.unplugged.contains(site) || !self.database.lets_in(&login) {
             return None;
@@ -208,14 +194,12 @@ impl World {
         Some(id)
     }
 
-    /// Ends a session.
     pub fn log_out(&mut self, id: SessionId) {
         if let Some(session) = self.database.sessions.remove(&id) {
             self.note(None, None, Fact::Disconnected { who: session.login.principal() });
         }
     }
 
-    /// Ends every session that `which` names.
     pub fn kick(&mut self, which: impl Fn(&Login) -> bool) {
         let out: Vec<_> =
             self.database.sessions.iter().filter(|(_, s)| which(&s.login)).map(|(id, _)| *id).collect();
@@ -224,7 +208,7 @@ impl World {
         }
     }
 
-    /// A backup set that is not proven yet loses its end, or somebody writes after it was taken.
+    /// A backup set that is not verified yet loses its end, or somebody writes after it was taken.
     pub fn spoil_backup(&mut self, written: bool) {
         let Database { sets, proven, rows, .. } = &mut self.database;
         let open = sets.iter_mut().filter(|(set, _)| !proven.contains(*set)).map(|(_, held)| held);

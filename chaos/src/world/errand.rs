@@ -6,10 +6,8 @@ use lockkeeper_core::ids::MemberName;
 /// How long a person takes, ms. Longer than a killed agent is away: its next life still finds it undone.
 const TAKES_MS: u64 = 950;
 
-/// Something that a person was told to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Errand {
-    /// On whose host.
     pub member: MemberName,
     /// What, line by line.
     pub what: Vec<String>,
@@ -28,7 +26,6 @@ impl World {
         }
     }
 
-    /// Whether a person has done it.
     pub fn is_done_by_hand(&self, member: &MemberName, what: &[String]) -> bool {
         self.errands.iter().any(|errand| errand.is(member, what) && errand.done <= self.now)
     }

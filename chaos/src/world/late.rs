@@ -8,7 +8,7 @@ use std::fmt;
 /// What the database does when a statement arrives; answers whether it changed something.
 pub type Change = Box<dyn FnOnce(&mut World) -> bool + Send>;
 
-/// An order that holds the next statement to the ledger up.
+/// An order that holds the next statement to the fencing table up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hold {
     /// It arrives so much later, ms.
@@ -17,7 +17,6 @@ pub struct Hold {
     pub dies: bool,
 }
 
-/// A statement under way.
 pub struct Late {
     due: u64,
     site: MemberName,

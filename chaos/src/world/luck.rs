@@ -15,7 +15,6 @@ pub enum Misfortune {
 }
 
 impl Misfortune {
-    /// The word in books and tables.
     pub const fn word(self) -> &'static str {
         match self {
             Misfortune::FailsUndone => "fails-undone",
@@ -25,10 +24,8 @@ impl Misfortune {
     }
 }
 
-/// The odds.
 #[derive(Debug, Clone, Copy)]
 pub struct Luck {
-    /// How the vendor's tool changes the schema.
     pub tool: Tool,
     /// Misfortunes per thousand effects.
     pub per_mille: u32,

@@ -1,7 +1,7 @@
 //! The outside world that all simulated hosts share: one database, one balancer, the members' services and files.
 //!
 //! It keeps its own books of everything that happens to it, and misuse corrupts it on purpose. It knows nothing of
-//! rollouts: what an effect calls itself is written down and not judged here.
+//! rollouts: what an effect calls itself is written down and not checked here.
 
 pub mod balancer;
 pub mod books;
@@ -51,9 +51,7 @@ pub const CLIMB_MAX: usize = 2;
 /// A shared thing an agent may be cut off from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Thing {
-    /// The database.
     Database,
-    /// The balancer.
     Balancer,
 }
 
@@ -62,13 +60,10 @@ pub enum Thing {
 pub struct World {
     /// Virtual ms.
     pub now: u64,
-    /// Its own randomness.
     pub random: StdRng,
-    /// The shared database.
     pub database: Database,
     /// Its servers, if it is replicated.
     pub replicas: Option<Replicas>,
-    /// The balancer in front.
     pub balancer: Balancer,
     /// Every machine with an agent; a witness has no service.
     pub sites: BTreeMap<MemberName, Site>,
@@ -90,13 +85,12 @@ pub struct World {
     pub cut: BTreeSet<(MemberName, Thing)>,
     /// Machines whose link is dead.
     pub unplugged: BTreeSet<MemberName>,
-    /// Holds the next statement to the ledger up.
+    /// Holds the next statement to the fencing table up.
     pub hold: Option<Hold>,
     /// Statements under way for which nobody waits.
     pub late: Vec<late::Late>,
     /// Whose process is killed now, with a statement under way.
     pub fallen: Option<MemberName>,
-    /// What happened.
     pub books: Books,
     /// Members on which the new release exits at its start.
     pub cannot_start: BTreeSet<MemberName>,
@@ -152,7 +146,6 @@ impl World {
         world
     }
 
-    /// Moves on to `now`: what runs by itself, runs.
     pub fn advance(&mut self, now: u64) {
         self.advance_job(now.saturating_sub(self.now));
         self.now = now;
@@ -166,7 +159,6 @@ impl World {
         self.replicate();
     }
 
-    /// Writes a line into the books.
     pub fn note(&mut self, site: Option<&MemberName>, by: Option<&EffectId>, fact: Fact) {
         self.books.write(Line { at: self.now, site: site.cloned(), by: by.cloned(), fact });
     }

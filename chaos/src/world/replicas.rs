@@ -89,14 +89,11 @@ pub enum Replica {
     Down(Option<u64>),
 }
 
-/// The servers of a replicated database.
 #[derive(Debug)]
 pub struct Replicas {
-    /// The server that takes writes.
     pub primary: String,
     /// Rises with each promotion.
     pub timeline: u64,
-    /// The other servers.
     pub standbys: BTreeMap<String, Replica>,
     /// Whether agents know of servers that are down; behind a proxy they do not.
     pub listed: bool,

@@ -10,7 +10,6 @@ pub const AS_FOUND: &str = "on";
 pub(super) const INSTALLATION: &str = "installation";
 
 impl Site {
-    /// What one says now.
     pub fn setting(&self, name: &str) -> &str {
         if name == INSTALLATION {
             return &self.link;

@@ -10,47 +10,37 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The application's process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Service {
-    /// There is none on this machine.
     None,
-    /// Not running.
     Stopped,
     /// Not answering yet.
     Starting {
         /// Answers from then on.
         until: u64,
-        /// Which release.
         version: String,
     },
     /// Answering, with its session.
     Serving {
-        /// Which release.
         version: String,
         /// Its session, if the database let it in.
         session: Option<SessionId>,
     },
-    /// Ending.
     Stopping {
         /// Gone then.
         until: u64,
-        /// Its session.
         session: Option<SessionId>,
     },
 }
 
-/// A machine.
 #[derive(Debug, Clone)]
 pub struct Site {
-    /// Has power.
     pub powered: bool,
-    /// Stands still as a whole.
     pub frozen: bool,
     /// Release directories.
     pub staged: BTreeSet<String>,
     /// The release in use.
     pub link: String,
-    /// The application.
     pub service: Service,
-    /// The minted login of the application, for as long as that is a first start.
+    /// The temporary login of the application, for as long as that is a first start.
     pub first_start: Option<Login>,
     /// Whether the application starts with the machine.
     pub enabled: bool,
@@ -172,7 +162,6 @@ impl World {
         }
     }
 
-    /// The machine stands still or goes on.
     pub fn set_frozen(&mut self, member: &MemberName, frozen: bool) {
         if let Some(site) = self.sites.get_mut(member) {
             site.frozen = frozen;
@@ -263,7 +252,7 @@ impl World {
         }
     }
 
-    /// Puts a service into a state; whatever was proven of it before a change is void.
+    /// Puts a service into a state; any health check of it before a change is void.
     pub fn set_service(&mut self, member: &MemberName, service: Service) {
         if let Some(site) = self.sites.get_mut(member) {
             if !matches!(service, Service::Serving { .. }) {

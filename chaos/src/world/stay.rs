@@ -14,7 +14,7 @@ impl World {
         self.note(Some(member), None, Fact::Stayed);
     }
 
-    /// The grant under which the first start that runs there began.
+    /// The migration attempt under which the first start that runs there began.
     pub fn first_start(&self, member: &MemberName) -> Option<Token> {
         match self.sites.get(member)?.first_start.as_ref()? {
             Login::Grant { token, .. } => Some(*token),

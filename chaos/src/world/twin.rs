@@ -1,5 +1,5 @@
 //! A copy of the whole group, as the database sees it: it comes under the group's name, knows the effects up to the moment
-//! of the copying, and lets a holder of its own in if the ledger takes it for the group.
+//! of the copying, and lets a migrating node of its own in if the fencing table takes it for the group.
 //!
 //! Of the copy's inside there is nothing: whatever its members agree on, all that counts here is what it does outside.
 
@@ -11,18 +11,16 @@ use lockkeeper_core::{
 };
 use std::sync::Arc;
 
-/// The copy.
 #[derive(Debug)]
 pub struct Twin {
     /// What its log knows of effects.
     marks: Arc<Marks>,
     /// How far its log reached when it was made.
     log: LogIndex,
-    /// When it wakes up.
     wakes: u64,
     /// Whether it has tried; it tries once.
     tried: bool,
-    /// Whether its holder may come in.
+    /// Whether its migrating node may come in.
     inside: bool,
 }
 
@@ -46,7 +44,7 @@ impl World {
         self.twin = Some(Twin { marks, log, wakes, tried: false, inside: false });
     }
 
-    /// People switch the copy off and take the group out of the ledger, as they are told to.
+    /// People switch the copy off and take the group out of the fencing table, as they are told to.
     pub fn end_twin(&mut self) {
         if self.twin.take().is_some_and(|twin| twin.inside) {
             self.database.admitted = None;
@@ -56,7 +54,7 @@ impl World {
         }
     }
 
-    /// It wants a grant of its own as soon as the door is shut.
+    /// It starts a migration attempt of its own as soon as clients are locked out.
     pub(super) fn advance_twin(&mut self) {
         let Some(twin) = &mut self.twin else { return };
         if twin.tried || twin.wakes > self.now || self.database.open {
@@ -71,7 +69,8 @@ impl World {
             self.note(None, None, Fact::TwinRefused);
             return;
         }
-        // A grant that its log has is open there too, with a holder whom its members do not hear of: he is put out first.
+        // An attempt in its log is open there too, on a node that its members do not hear of: that node is locked out
+        // first.
         if let Some((_, token, _)) = self.database.admitted.take_if(|(_, token, _)| token.index <= log) {
             self.kick(|login| matches!(login, Login::Grant { .. }));
             self.note(None, None, Fact::MigrationLockedOut { token, schema: self.database.schema });

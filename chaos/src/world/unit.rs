@@ -4,7 +4,6 @@ use super::{EffectId, Fact, Login, NEW, OLD, SessionId, World, setting::INSTALLA
 use lockkeeper_core::ids::MemberName;
 use rand::RngExt as _;
 
-/// How the vendor's tool changes the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {
     /// In one transaction: all or nothing.
@@ -16,7 +15,6 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Whether it can go on with a half-done schema.
     pub const fn resumes(self) -> bool {
         match self {
             Tool::Resumes => true,
@@ -25,7 +23,6 @@ impl Tool {
     }
 }
 
-/// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnitEnd {
     /// Exit status 0.
@@ -36,14 +33,10 @@ pub enum UnitEnd {
     Gone,
 }
 
-/// One run.
 #[derive(Debug, Clone)]
 pub struct Unit {
-    /// Where it runs.
     pub site: MemberName,
-    /// By which effect it was started.
     pub by: EffectId,
-    /// Its session.
     session: Option<SessionId>,
     /// Its next write.
     next: u64,
@@ -54,12 +47,11 @@ pub struct Unit {
     statements: u64,
     /// Whether it goes on serving when it has upgraded the database.
     pub stays: bool,
-    /// How it ended.
     pub end: Option<UnitEnd>,
 }
 
 impl World {
-    /// Starts the tool as a unit. It logs in with the secret of its grant at once.
+    /// Starts the tool as a unit. It logs in with the secret of its migration attempt at once.
     pub fn start_unit(&mut self, name: &str, site: &MemberName, by: &EffectId) -> bool {
         self.note(Some(site), Some(by), Fact::UnitStarted { unit: name.to_owned() });
         if self.installs {

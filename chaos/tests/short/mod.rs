@@ -4,7 +4,6 @@ fn is_short() -> bool {
     std::env::var_os("LOCKKEEPER_SHORT_RUN").is_some_and(|value| value == "1")
 }
 
-/// How many seeds are played of `all`.
 pub fn seeds(all: u64) -> u64 {
     if is_short() { all / 4 } else { all }
 }

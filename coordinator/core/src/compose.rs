@@ -29,7 +29,6 @@ pub struct Project {
 }
 
 impl Project {
-    /// `docker compose` for this project, with these arguments.
     pub fn command<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Vec<String> {
         let place =
             [format!("--project-name={}", self.name), format!("--project-directory={}", self.directory)];
@@ -62,7 +61,6 @@ pub const UP: [&str; 4] = ["up", "--no-deps", "--no-build", "--pull=never"];
 /// A container. Not `Debug`: its variables hold passwords.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Container {
-    /// The engine's.
     pub id: String,
     /// Its project, with its own service as the only one.
     pub project: Project,
@@ -70,7 +68,6 @@ pub struct Container {
     pub is_one_off: bool,
     /// Its image, as the project names it.
     pub image: String,
-    /// That image's ID, without the algorithm.
     pub image_id: String,
     /// The engine's word, such as `running`.
     pub state: String,
@@ -103,7 +100,6 @@ pub struct Container {
 pub struct Mount {
     /// The path on the host.
     pub source: String,
-    /// The path in the container.
     pub target: String,
     /// The volume's name; empty for a bind mount.
     pub volume: String,

@@ -21,7 +21,6 @@ pub enum Severity {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Location {
-    /// The file's name as it was given.
     pub file: String,
     /// Bytes of the text.
     pub span: Range<usize>,
@@ -45,7 +44,6 @@ pub struct Fault {
     pub found: String,
     /// What would be accepted; empty if that has no list.
     pub allowed: String,
-    /// What to do.
     pub help: String,
 }
 
@@ -116,7 +114,6 @@ impl Report {
         self.faults.len() - self.errors()
     }
 
-    /// Whether this rule was broken.
     pub fn has(&self, code: FaultCode) -> bool {
         self.faults.iter().any(|f| f.code == code)
     }

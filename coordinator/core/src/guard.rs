@@ -28,7 +28,6 @@ pub const GUARD_TRUST: Millis = Millis::from_secs(24 * 3600);
 /// How long `emergency guard-open` without a time waits for the one start it lets through.
 pub const OPEN_ONCE: Millis = Millis::from_secs(3600);
 
-/// The longest time a guard can be opened for.
 pub const OPEN_MAX: Millis = Millis::from_secs(24 * 3600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,9 +36,8 @@ pub enum IdentityMatch {
     None,
     /// The same machine, and nobody else lives under its name as far as this host knows.
     InOrder,
-    /// This host is isolated, and that was proven.
     Isolated,
-    /// Another machine, a known rival, an isolation without proof, or files that cannot be believed: perhaps a clone.
+    /// Another machine, a known rival, an unverified isolation, or files that cannot be believed: perhaps a clone.
     Suspicious,
 }
 
@@ -88,7 +86,6 @@ pub enum Databases {
     NeverSeen,
 }
 
-/// Everything that was seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GuardFacts {
     pub identity: IdentityMatch,
@@ -126,22 +123,18 @@ pub enum Reason {
     /// No agent belongs to this host.
     #[strum(serialize = "LK7411")]
     NoAgent,
-    /// The identity is not this machine's, or an isolation is not proven.
+    /// The identity is not this machine's, or an isolation is not verified.
     #[strum(serialize = "LK7412")]
     Identity,
-    /// This host is isolated, and that was proven.
     #[strum(serialize = "LK7413")]
     Isolated,
-    /// A person opened the guard.
     #[strum(serialize = "LK7414")]
     Opened,
-    /// A rollout stopped this member.
     #[strum(serialize = "LK7415")]
     Stopped,
     /// Somebody upgrades a database.
     #[strum(serialize = "LK7416")]
     Busy,
-    /// A schema does not fit.
     #[strum(serialize = "LK7417")]
     Unfit,
     /// A schema is not what this host saw before, or a database is not where it was.
@@ -159,7 +152,6 @@ pub enum Reason {
     /// Nothing speaks for it.
     #[strum(serialize = "LK7422")]
     Unknown,
-    /// This member is excluded.
     #[strum(serialize = "LK7425")]
     Excluded,
 }
@@ -170,7 +162,6 @@ impl Reason {
         self.into()
     }
 
-    /// A sentence for the operator.
     pub const fn text(self) -> &'static str {
         match self {
             Reason::NoAgent => "no agent is set up on this host",
@@ -200,14 +191,14 @@ pub const fn guard(seen: GuardFacts) -> GuardVerdict {
         IdentityMatch::Isolated => return GuardVerdict::Warn(Reason::Isolated),
         IdentityMatch::InOrder => {}
     }
-    // A clone is not opened by this: that needs its isolation proven or lifted.
+    // A clone is not opened by this: that needs its isolation verified or lifted.
     if seen.opened {
         return GuardVerdict::Warn(Reason::Opened);
     }
     match (seen.standing, seen.knowledge) {
         (MemberStanding::Stopped, _) => return GuardVerdict::Refuse(Reason::Stopped),
         (MemberStanding::Excluded, _) => return GuardVerdict::Refuse(Reason::Excluded),
-        // The rollout knows what it starts, on which schema, and who holds a grant meanwhile.
+        // The rollout knows what it starts, on which schema, and who migrates meanwhile.
         (MemberStanding::Starting, Knowledge::Committed) => return GuardVerdict::Allow(Reason::Committed),
         (
             MemberStanding::Idle

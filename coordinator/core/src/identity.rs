@@ -19,13 +19,9 @@ pub enum Role {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Right {
-    /// See state.
     Read,
-    /// Move a rollout.
     Operate,
-    /// Sign a plan.
     Approve,
-    /// Change the cluster or its members.
     Administer,
 }
 
@@ -33,7 +29,6 @@ impl Role {
     /// All roles, weakest first.
     pub const ALL: [Role; 4] = [Role::Viewer, Role::Operator, Role::Approver, Role::Admin];
 
-    /// Whether this role carries `right`.
     pub const fn may(self, right: Right) -> bool {
         match (self, right) {
             (_, Right::Read) | (Role::Admin, _) => true,

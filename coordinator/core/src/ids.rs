@@ -74,25 +74,16 @@ macro_rules! name {
     };
 }
 
-name!(
-    /// The cluster's name for people.
-    ClusterName
-);
+name!(ClusterName);
 name!(
     /// A member or witness, by its name in the cluster file.
     MemberName
 );
-name!(
-    /// A balancer, by its name in the cluster file.
-    BalancerName
-);
-name!(
-    /// A database, by its name in the cluster file.
-    DatabaseName
-);
+name!(BalancerName);
+name!(DatabaseName);
 name!(ProfileName);
 name!(
-    /// A setting that a rollout changes and gives back, by its name in the profile.
+    /// A setting that a rollout changes and reverts, by its name in the profile.
     SettingName
 );
 name!(
@@ -108,7 +99,7 @@ pub struct ClusterId(pub String);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u64);
 
-/// Raised whenever a node's identity is made anew; a certificate carries it.
+/// Raised whenever a node's identity is recreated; a certificate carries it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation(pub u32);
 

@@ -7,10 +7,8 @@ use std::{collections::BTreeSet, fmt};
 /// After so long without a word an agent is not counted on: three signs of life missed.
 pub const HEARD: Millis = Millis(3_000);
 
-/// What is known when somebody asks.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked<'a> {
-    /// Whose agent is to stop.
     pub who: &'a MemberName,
     pub voters: &'a [MemberName],
     /// Agents that were heard of within [`HEARD`].
@@ -28,7 +26,6 @@ pub enum Wait {
     Away(MemberName),
     /// Without the one that asks, the voters that are heard would decide nothing.
     Quorum {
-        /// Those that are not heard.
         silent: Vec<MemberName>,
     },
 }

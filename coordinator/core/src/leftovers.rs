@@ -12,14 +12,12 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Directories of one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Places {
     /// Lockkeeper's own directory for staged and replaced releases.
     pub store: Option<String>,
     /// The site's directory of releases, in which Lockkeeper keeps notes.
     pub releases: Option<String>,
-    /// Where backups are written.
     pub backups: BTreeSet<String>,
 }
 
@@ -48,7 +46,6 @@ impl Places {
     }
 }
 
-/// A database server that holds a fencing table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FencingServer {
     /// The first of its databases, which says how it is reached.

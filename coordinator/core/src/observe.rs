@@ -100,8 +100,8 @@ pub struct FactsQuery {
     /// Also tell what each of its files is, for trees that differ.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub files: bool,
-    /// Also prove by harmless real acts what a rollout would need of `databases` and of these balancers, and that this
-    /// machine could be isolated. For `check`, which a person runs; looks on a timer prove nothing.
+    /// Also test, by harmless real operations, what a rollout would need of `databases` and of these balancers, and
+    /// that this machine could be isolated. For `check`, which a person runs; periodic checks do not do this.
     #[serde(default)]
     pub prove: Option<BTreeMap<BalancerName, BalancerSpec>>,
     /// With `prove`: by database and setting, the command that tells whether a rollout could change it.
@@ -156,7 +156,6 @@ pub struct SiteQuery {
     pub project: Option<crate::compose::Project>,
 }
 
-/// A precondition of a step, for its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requirement {
     pub subject: String,
@@ -227,7 +226,6 @@ pub struct HostFacts {
     /// Whether the application serves, if that was asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
-    /// The application's installed version.
     pub version: Option<Result<String, String>>,
     /// Identity and schema version by database.
     pub databases: BTreeMap<DatabaseName, Result<DatabaseFacts, String>>,
@@ -251,17 +249,15 @@ pub struct HostFacts {
     /// With `locks`: the servers of each database. Agents older than 0.3.0 do not say.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub servers: BTreeMap<DatabaseName, Result<ServerFacts, String>>,
-    /// How this machine is, if it was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineFacts>,
     /// Whether this machine is cut off by an isolation of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub isolated: bool,
-    /// Whether that isolation is proven.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub isolation_proven: bool,
-    /// Whether the firewall would take the rules that are to isolate a copy of this machine, if there are any and it was to
-    /// be proven.
+    /// Whether the firewall would take the rules that are to isolate a copy of this machine, if there are any and that was
+    /// to be tested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<Result<String, String>>,
     /// With `prove` or `machine`: whether a copy of this machine would cut its own network. Agents of an older build do not say.
@@ -297,7 +293,7 @@ impl HostFacts {
     }
 }
 
-/// Something that takes longer than a look may: slow, and neither absent nor wrong.
+/// A check that has exceeded its time: slow, and neither absent nor wrong.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Late {
     /// The database or balancer; empty: the host itself.
@@ -351,10 +347,8 @@ pub struct MachineFacts {
     pub rooms: Vec<Result<Room, String>>,
 }
 
-/// Room on a file system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Room {
-    /// A directory on it.
     pub directory: String,
     /// Bytes that may still be written.
     pub free: u64,

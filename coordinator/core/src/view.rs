@@ -64,7 +64,6 @@ pub struct Stamp {
 pub struct Sighting {
     /// Milliseconds since it was last heard of.
     pub silent_ms: Option<u64>,
-    /// The application version it read.
     pub app_version: Option<String>,
     /// What its agent last observed of the application; none while a rollout has not brought it up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,13 +73,11 @@ pub struct Sighting {
     pub drift: Option<crate::observe::Drift>,
     #[serde(default)]
     pub isolated: bool,
-    /// Whether that isolation is proven.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub isolation_proven: bool,
     /// The responses that it has counted at balancers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: crate::rollout::responses::Counts,
-    /// Other machines that have its identity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<CopyView>,
 }
@@ -103,7 +100,7 @@ pub struct StatusView {
     pub cluster: String,
     #[serde(flatten)]
     pub stamp: Stamp,
-    /// Version of the cluster file in force, 0 for none.
+    /// Version of the current cluster file, 0 for none.
     pub cluster_version: u64,
     /// Members and witnesses.
     pub members: Vec<MemberView>,
@@ -117,13 +114,11 @@ pub struct StatusView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
     pub name: String,
-    /// Whether it runs the application.
     pub role: MemberRole,
     pub voter: bool,
     pub enrolled: bool,
     /// `host:port` of its agent.
     pub address: String,
-    /// The application's version, if read.
     pub app_version: Option<String>,
     /// What its agent last observed of the application; none while a rollout has not brought it up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -135,7 +130,6 @@ pub struct MemberView {
     pub in_balancer: Option<bool>,
     /// Whether its machine said that it is isolated. One that is cut off can tell nobody but those who ask it.
     pub isolated: bool,
-    /// Whether that isolation is proven.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub isolation_proven: bool,
     /// Milliseconds since its agent was heard of; none if the source does not know.
@@ -143,7 +137,6 @@ pub struct MemberView {
     /// When its agent's certificate ends, unix ms; none until it said so.
     #[serde(default)]
     pub certificate_expires: Option<u64>,
-    /// Whether it is being removed.
     #[serde(default)]
     pub leaving: bool,
     /// Whether it was enrolled once and removed since; the cluster file names it still.
@@ -171,7 +164,6 @@ pub struct RolloutView {
     pub by: String,
     /// When, unix ms by the log's clock.
     pub started: u64,
-    /// When it ended.
     pub ended: Option<u64>,
     /// Settled steps of the present direction.
     pub done: u32,
@@ -183,7 +175,7 @@ pub struct RolloutView {
     pub point_of_no_return: Option<u64>,
     /// When the outage began by the log's clock: its first step was handed out; a drain counts once it is done.
     pub outage_began: Option<u64>,
-    /// When it ended: the first admission was proven.
+    /// When it ended: the first admission was verified.
     pub outage_ended: Option<u64>,
     /// Whether it was aborted or is being restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -222,10 +214,8 @@ pub struct RolloutView {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failovers: BTreeMap<String, String>,
     pub grant: BTreeMap<String, GrantView>,
-    /// Everything that was changed, with its state.
     #[serde(rename = "owed")]
     pub temporary_changes: Vec<ChangeView>,
-    /// What waits and why.
     pub why: Vec<Why>,
     /// Estimated milliseconds of the steps that are not settled, serial ones added up.
     pub forecast: u64,
@@ -249,7 +239,6 @@ pub struct FailureView {
     pub output: String,
 }
 
-/// A step an agent has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CurrentView {
     pub step: u32,
@@ -258,7 +247,6 @@ pub struct CurrentView {
     pub member: String,
     /// Since when, log time.
     pub since: u64,
-    /// Fencing token.
     pub token: String,
 }
 
@@ -266,7 +254,6 @@ pub struct CurrentView {
 pub struct StepView {
     pub id: u32,
     pub stage: String,
-    /// Before, in or after the outage.
     pub phase: Phase,
     pub action: String,
     pub target: String,
@@ -274,7 +261,6 @@ pub struct StepView {
     pub attempts: u32,
     /// Who does or did it.
     pub member: Option<String>,
-    /// Token of the attempt.
     pub token: Option<String>,
     /// Handed out at, log time.
     pub began: Option<u64>,
@@ -282,9 +268,9 @@ pub struct StepView {
     pub ended: Option<u64>,
     /// The real action's begin and end by the acting host's clock.
     pub action_ms: Option<(u64, u64)>,
-    /// What proves it, or why it failed or is blocked.
+    /// The evidence, or why it failed or is blocked.
     pub text: String,
-    /// What its proof answered, if that has not held for a while.
+    /// What its check answered, if that has been failing for a while.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub not_yet: String,
     /// The output of a command that `text` or `not_yet` quotes. Only operators get it.

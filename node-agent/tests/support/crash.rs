@@ -21,7 +21,6 @@ impl Crash {
         Self { at, count: Arc::default(), dead: watch::Sender::new(None) }
     }
 
-    /// Points passed so far.
     pub fn count(&self) -> u64 {
         *self.count.lock().unwrap()
     }

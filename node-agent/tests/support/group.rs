@@ -50,12 +50,10 @@ pub struct Log {
 }
 
 impl Log {
-    /// A group whose rollout has just been started.
     pub fn begun(role: Role) -> Self {
         Self::begun_with(role, |_| {})
     }
 
-    /// The same by a plan that was changed.
     pub fn begun_with(role: Role, change: impl FnOnce(&mut Plan)) -> Self {
         let (text, spec, mut plan) = sample(role);
         change(&mut plan);
@@ -103,7 +101,6 @@ impl Log {
         assert!(matches!(reply, Reply::Applied { .. }), "{command:?}: {reply:?}");
     }
 
-    /// Commits one command by the operator or an agent.
     pub fn commit(&mut self, command: Command) -> Reply {
         let index = LogIndex(self.state.applied.0 + 1);
         let id = RequestId(format!("r-{}", index.0));
@@ -192,7 +189,6 @@ impl Log {
     }
 }
 
-/// How the group misbehaves.
 #[derive(Debug, Clone, Default)]
 pub struct Behaviour {
     /// Views stay as they were; only a read tells the truth.
@@ -205,7 +201,6 @@ pub struct Behaviour {
     pub aborts: bool,
 }
 
-/// The group port over a log.
 pub struct FakeGroup {
     pub log: Arc<Mutex<Log>>,
     pub world: Arc<Mutex<World>>,

@@ -19,13 +19,12 @@ use std::{
 
 /// How long the upgrade's unit runs.
 const UPGRADE: u64 = 3_000;
-/// Schema before and after.
 pub const SCHEMA: (&str, &str) = ("23", "26");
 
 /// Everything that outlives the agent. Copied at a crash.
 #[derive(Debug, Clone, Default)]
 pub struct World {
-    /// Settings by owed key; one that is missing has its original value.
+    /// Settings by change key; one that is missing has its original value.
     pub settings: BTreeMap<String, String>,
     /// Steps whose effect is there, by the right it was made under.
     pub effects: BTreeMap<(StepId, Token), u32>,
@@ -45,7 +44,8 @@ pub struct World {
     pub hangs: bool,
     /// Files are being copied ahead, which never ends.
     pub copies: bool,
-    /// How many of the next looks and acts are refused because a ledger shows an unknown mark.
+    /// How many of the next checks and actions are refused because a fencing table shows an unknown
+    /// mark.
     pub twins: (u32, u32),
     /// How many of the next effects of a kind find others at work and do nothing.
     pub busy: BTreeMap<ActionKind, u32>,
@@ -69,7 +69,6 @@ impl World {
         self.settings.get(key).cloned().unwrap_or_else(|| World::ORIGINAL.into())
     }
 
-    /// The schema's version.
     pub fn schema(&self) -> &'static str {
         if self.upgraded > 0 { SCHEMA.1 } else { SCHEMA.0 }
     }
@@ -89,7 +88,6 @@ impl World {
     }
 }
 
-/// The host port over a world.
 pub struct FakeHost {
     pub world: Arc<Mutex<World>>,
     pub clock: Arc<dyn Clock>,
@@ -165,7 +163,7 @@ fn twin() -> Failure {
     Failure::new(lockkeeper_core::rollout::marks::TWIN_GROUP, "an unknown mark")
 }
 
-/// The setting a step changes or gives back.
+/// The setting a step changes or reverts.
 fn change_key(work: &Work) -> Option<String> {
     match &work.action {
         Action::Drain(server) | Action::Admit(server) => {
@@ -240,7 +238,7 @@ impl Host for FakeHost {
             self.clock.sleep(Millis(1000)).await;
         }
         if let Some(key) = change_key(work) {
-            // Half of the change first: a look in between must not take it for the original.
+            // Half of the change first: a check in between must not take it for the original.
             let value = match &work.captured {
                 Some(original) => original.clone(),
                 None => format!("changed by {}", work.step),

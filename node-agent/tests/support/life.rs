@@ -24,7 +24,6 @@ use tokio::{
     time::Instant,
 };
 
-/// How one life goes.
 #[derive(Debug, Clone)]
 pub struct Plot {
     /// Dies at this point; 0 never.
@@ -33,9 +32,7 @@ pub struct Plot {
     pub lying: bool,
     /// The disk fails its syncs after this many.
     pub syncs: Option<u64>,
-    /// How the group misbehaves.
     pub group: Behaviour,
-    /// What the local policy allows.
     pub allowed: BTreeSet<ActionKind>,
     /// Virtual time after which a life that neither ends nor crashes is over. A rollout takes seconds.
     pub hours: u64,
@@ -91,16 +88,13 @@ pub struct Outside {
     pub file: bool,
 }
 
-/// How a life ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum End {
-    /// The rollout is over.
     Finished,
     /// It died at this point.
     Died(&'static str),
     /// The executor ended by itself.
     Stopped(Result<(), String>),
-    /// It did not get on.
     Stuck(String),
 }
 

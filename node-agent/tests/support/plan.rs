@@ -26,11 +26,10 @@ const SAMPLE: &str = const_format::str_replace!(
 pub enum Role {
     /// It works the balancer and upgrades the database.
     Upgrader,
-    /// It works the database's door and backups.
+    /// It manages the database's lockout and backups.
     Executor,
 }
 
-/// The cluster file and the plan for it.
 pub fn sample(role: Role) -> (String, ClusterSpec, Plan) {
     let (balancer, database) = match role {
         Role::Upgrader => (r#"["n1"]"#, r#"["db1"]"#),

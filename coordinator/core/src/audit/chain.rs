@@ -30,7 +30,6 @@ impl Break {
     }
 }
 
-/// The chain as far as it was followed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chain {
     head: AuditHead,
@@ -63,9 +62,6 @@ impl Chain {
     }
 
     /// Whether the chain ends at `head`.
-    ///
-    /// # Errors
-    /// When it does not.
     pub fn ends_at(&self, head: &AuditHead) -> Result<(), Break> {
         if self.head == *head {
             return Ok(());

@@ -5,7 +5,6 @@ use super::{AuditEntry, AuditHead, Break, Chain, Trail};
 use crate::ids::{ClusterId, Digest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// Format of the file.
 const FORMAT: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -25,11 +24,9 @@ struct Last {
     digest: String,
 }
 
-/// What an audit file holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Verified {
     pub cluster: ClusterId,
-    /// The agent that wrote it.
     pub source: String,
     /// Where it begins: behind this entry.
     pub after: AuditHead,

@@ -62,9 +62,6 @@ impl Trail {
     }
 
     /// Follows the kept entries from their anchor to `head`.
-    ///
-    /// # Errors
-    /// Where the chain breaks.
     pub fn verify(&self, head: &AuditHead) -> Result<(), Break> {
         let mut chain = Chain::after(self.after.clone());
         for entry in &self.entries {

@@ -60,7 +60,6 @@ pub fn is_loopback(host: &str) -> bool {
 }
 
 impl Item<'_> {
-    /// `HOST:PORT` under which others reach something.
     pub fn address(&self) -> Option<String> {
         let text = self.text()?;
         let fault = match split_address(text) {

@@ -23,7 +23,6 @@ impl<'d> Item<'d> {
         Self { document, path, value }
     }
 
-    /// Dotted path from the top.
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -58,7 +57,6 @@ impl<'d> Item<'d> {
         leaves(self.document, self.value);
     }
 
-    /// Records that another type was expected.
     pub fn wrong_type<T>(&self, wanted: &str) -> Option<T> {
         self.fault(
             Fault::new(FaultCode::WrongType, format!("{:?} is of the wrong type", self.path))
@@ -126,7 +124,6 @@ impl<'d> Item<'d> {
         None
     }
 
-    /// A duration such as `10s`.
     pub fn duration(&self) -> Option<Millis> {
         if self.value.get_ref().as_str().is_none() {
             return self.wrong_type("a number with its unit in quotes, such as \"10s\"");
@@ -148,7 +145,6 @@ impl<'d> Item<'d> {
         self.value.get_ref().as_str() == Some("auto")
     }
 
-    /// One of some words.
     pub fn word<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
         let text = self.text()?;
         let found = words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);

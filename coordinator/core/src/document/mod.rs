@@ -56,7 +56,6 @@ fn too_long(value: &toml::Spanned<toml::de::DeValue<'_>>) -> Option<(Range<usize
 /// The most errors kept of one file, and the most warnings: nobody reads further, and a file of another kind could make one a byte.
 const FAULTS_MAX: usize = 200;
 
-/// A text being read.
 pub struct Document<'t> {
     file: &'t str,
     text: &'t str,
@@ -159,7 +158,6 @@ impl<'t> Document<'t> {
         Section::new(self, path, table, span)
     }
 
-    /// Records a fault without a place.
     pub fn push(&self, fault: Fault) {
         if !self.is_full(fault.severity) {
             self.faults.borrow_mut().push(fault);
@@ -172,7 +170,6 @@ impl<'t> Document<'t> {
         faults.len() >= FAULTS_MAX && faults.iter().filter(|f| f.severity == severity).count() >= FAULTS_MAX
     }
 
-    /// Records a fault at a place.
     pub fn at(&self, span: Range<usize>, mut fault: Fault) {
         if !self.is_full(fault.severity) {
             fault.at = Some(self.locate(span));
@@ -180,12 +177,10 @@ impl<'t> Document<'t> {
         }
     }
 
-    /// Whether errors were recorded so far.
     pub fn failed(&self) -> bool {
         self.errors() > 0
     }
 
-    /// How many errors were recorded so far.
     pub fn errors(&self) -> usize {
         self.faults.borrow().iter().filter(|f| f.severity == Severity::Error).count()
     }
@@ -195,7 +190,6 @@ impl<'t> Document<'t> {
         self.faults.borrow().iter().any(|fault| codes.contains(&fault.code))
     }
 
-    /// Hides these bytes from every excerpt.
     pub fn hide(&self, span: Range<usize>) {
         self.secrets.borrow_mut().push(span);
     }

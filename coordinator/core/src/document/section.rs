@@ -30,7 +30,6 @@ impl<'d> Section<'d> {
         self.document
     }
 
-    /// The value of a key, if it is there.
     pub fn get(&self, key: &'static str) -> Option<Item<'d>> {
         self.asked.borrow_mut().insert(key);
         self.table.get(key).map(|value| Item::new(self.document, self.join(key), value))
@@ -46,7 +45,6 @@ impl<'d> Section<'d> {
         self.asked.borrow_mut().extend(keys);
     }
 
-    /// The value of a key that must be there.
     pub fn need(&self, key: &'static str, help: &str) -> Option<Item<'d>> {
         let item = self.get(key);
         if item.is_none() {
@@ -104,7 +102,6 @@ impl<'d> Section<'d> {
         }
     }
 
-    /// Records a fault at this table.
     pub fn fault(&self, fault: Fault) {
         if self.span.is_empty() {
             self.document.push(fault);

@@ -32,10 +32,8 @@ codes! {
     DuplicateMember = "LK1003", Error;
     /// The file is larger than any honest one.
     FileTooLarge = "LK1004", Error;
-    /// A value of another type than asked for.
     WrongType = "LK1005", Error;
     MissingKey = "LK1006", Error;
-    /// A key nobody reads.
     UnknownKey = "LK1007", Error;
 
     // Values.
@@ -45,11 +43,9 @@ codes! {
     BadAddress = "LK1104", Error;
     /// A word outside the list.
     BadWord = "LK1105", Error;
-    /// A number outside its bounds.
     OutOfRange = "LK1106", Error;
     /// A secret was written down instead of a reference to it.
     SecretValue = "LK1107", Error;
-    /// Not a reference to a secret.
     BadSecretRef = "LK1108", Error;
     /// A placeholder nobody knows, or one that has no meaning at its place.
     BadPlaceholder = "LK1109", Error;
@@ -64,14 +60,12 @@ codes! {
     UnknownReference = "LK1202", Error;
     /// The capacity floor leaves nothing to upgrade.
     CapacityFloor = "LK1203", Error;
-    /// An even number of voters.
     EvenVoters = "LK1204", Error;
     /// More than five voters.
     TooManyVoters = "LK1205", Error;
     UnknownProfile = "LK1206", Error;
     /// The profile asks for a parameter that is not there.
     MissingParameter = "LK1207", Error;
-    /// A parameter the profile does not know.
     UnknownParameter = "LK1208", Error;
     /// A parameter of another type than the profile asks for.
     ParameterType = "LK1209", Error;
@@ -112,14 +106,12 @@ codes! {
     Removed = "LK1330", Error;
 
     // Profiles.
-    /// A profile names a step nobody knows.
     UnknownStep = "LK1401", Error;
     ProfileFormat = "LK1402", Error;
     /// A run-time placeholder where only texts known beforehand may stand.
     RuntimePlaceholder = "LK1403", Error;
     /// A password in an argument list, where every process of the host can read it.
     PasswordInArguments = "LK1404", Error;
-    /// A profile names a parameter it does not declare.
     UndeclaredParameter = "LK1405", Error;
     /// A ladder that leads nowhere.
     BadLadder = "LK1406", Error;
@@ -127,7 +119,6 @@ codes! {
     BadStep = "LK1407", Error;
     /// A step only the planner may place.
     ReservedStep = "LK1408", Error;
-    /// Two stages or profiles of one name.
     DuplicateName = "LK1409", Error;
     /// Stages that leave out what every offline upgrade must do.
     IncompleteProfile = "LK1410", Error;
@@ -143,9 +134,7 @@ codes! {
     ManyHops = "LK2004", Error;
     /// Members stand at different versions.
     MixedVersions = "LK2005", Error;
-    /// A member's agent or version was not seen.
     MemberNotObserved = "LK2006", Error;
-    /// A database was not seen.
     DatabaseNotObserved = "LK2007", Error;
     /// An agent that cannot do what the plan needs of it.
     ActionNotAnnounced = "LK2008", Error;
@@ -159,7 +148,6 @@ codes! {
     Unfilled = "LK2012", Error;
     /// A text for the elected upgrader differs between the members that may be elected.
     DependsOnElection = "LK2013", Error;
-    /// More steps than a plan may have.
     PlanTooLarge = "LK2014", Error;
     /// Fewer than two possible executors are in order.
     FewExecutors = "LK2015", Warning;
@@ -188,7 +176,7 @@ codes! {
     PlanUnreadable = "LK2022", Error;
     /// The world is no longer as the plan says (`stale plan`).
     StalePlan = "LK2023", Error;
-    /// The cluster file and profile in force do not lead to this plan.
+    /// The current cluster file and profile do not lead to this plan.
     PlanNotDerived = "LK2030", Error;
     /// Nothing tells which release a member runs.
     ReleaseUnknown = "LK2031", Warning;
@@ -245,13 +233,13 @@ codes! {
     LawOrder = "LK2101", Error;
     /// A member is stopped before it is drained.
     LawDrainBeforeStop = "LK2102", Error;
-    /// A database is touched while a member may still write.
+    /// A database is modified while a member may still write.
     LawStopBeforeDatabase = "LK2103", Error;
-    /// A database is upgraded without a backup that was proven.
+    /// A database is upgraded without a backup that was verified.
     LawBackupBeforeUpgrade = "LK2104", Error;
     /// A migration attempt begins before the lockout.
     LawLockoutBeforeGrant = "LK2105", Error;
-    /// A grant's steps are incomplete or out of order.
+    /// A migration attempt's steps are incomplete or out of order.
     LawGrantWhole = "LK2106", Error;
     /// Not exactly one point of no return for a database.
     LawOneUpgrade = "LK2107", Error;
@@ -263,11 +251,9 @@ codes! {
     LawRevertedOnUndo = "LK2110", Error;
     /// Members may start at the same time, or the first is not the upgrader.
     LawSerialStart = "LK2111", Error;
-    /// A member is admitted before it is proven.
+    /// A member is admitted before its health check.
     LawProofBeforeAdmit = "LK2112", Error;
-    /// A secret stands in a plan.
     LawNoSecret = "LK2113", Error;
-    /// A password placeholder in an argument list.
     LawNoPasswordArgument = "LK2114", Error;
     /// An undo that belongs to a step after the point of no return.
     LawUndoBeforeNoReturn = "LK2115", Error;

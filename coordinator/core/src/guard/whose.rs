@@ -50,12 +50,10 @@ pub struct Asked {
     pub place: AddressLocation,
 }
 
-/// Whom the group's word is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Whose {
     /// Not known yet: ask again.
     Open,
-    /// This host.
     This,
     /// Another machine: this one is a copy.
     Another,

@@ -1,5 +1,5 @@
-//! Law: in an adoption nobody is forgotten. Who has the new version is left running, proven before anybody is taken out,
-//! and admitted; who has the old one goes the whole way.
+//! Law: in an adoption nobody is forgotten. Who has the new version is left running, checked before anybody is taken
+//! out, and admitted; who has the old one goes the whole way.
 
 use super::{
     Case, broken, broken_whole,

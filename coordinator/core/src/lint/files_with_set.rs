@@ -1,5 +1,5 @@
-//! Law: files that belong to a database are copied in the pause in which its backup set is taken: after everybody was proven
-//! to write no more, and before the upgrade. What is copied ahead of that is no copy yet.
+//! Law: files that belong to a database are copied in the pause in which its backup set is taken: after it was verified that
+//! nobody writes, and before the upgrade. What is copied ahead of that is no copy yet.
 
 use super::{Case, broken};
 use crate::{

@@ -93,7 +93,8 @@ const LAWS: [Law; 26] = [
     no_lost_writes::law,
 ];
 
-/// The laws of a plan with strategy `rolling`: no database, no grant, no outage; what it must do instead is in `rolling`.
+/// The laws of a plan with strategy `rolling`: no database, no migration, no outage; what it must do instead is in
+/// `rolling`.
 const ROLLING: [Law; 10] = [
     drain_before_stop::law,
     executor_not_migrating::law,

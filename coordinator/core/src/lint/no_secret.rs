@@ -11,7 +11,7 @@ const NAMES: [&str; 5] = ["password", "passwd", "secret", "passphrase", "api_key
 /// Beginnings that make a text a reference.
 const REFERENCES: [&str; 4] = ["file:", "env:", "systemd-credential:", "cmd:"];
 
-/// Both laws in one look at the plan: it has hundreds of thousands of texts.
+/// Both laws in one pass over the plan: it has hundreds of thousands of texts.
 pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     // Few keys, each many times.
     let mut names: BTreeMap<String, bool> = BTreeMap::new();

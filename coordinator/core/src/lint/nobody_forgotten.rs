@@ -1,5 +1,5 @@
 //! Law: every member goes the whole way, and the same one as all others: staged, drained and admitted at every
-//! balancer it is behind, stopped, switched, started, proven.
+//! balancer it is behind, stopped, switched, started, checked.
 
 use super::{Case, broken_whole};
 use crate::{
@@ -55,7 +55,8 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         }
         for member in case.plan.bound.members.keys() {
             for (kind, most) in &most {
-                // Some may be asked, or run, what the others are not: a proof that is missing on the way in has its own law.
+                // Some may be asked, or run, what the others are not: a health check that is missing on the way in has its
+                // own law.
                 let alike = !matches!(kind, ActionKind::Prove | ActionKind::Run);
                 if alike && counts.get(&(member, *kind)).copied().unwrap_or(0) < *most {
                     fault(format!("{member} has fewer {kind} steps in the {way} than other members"));

@@ -1,4 +1,4 @@
-//! Law: a member is admitted only after it was proven, and proven only after its last start.
+//! Law: a member is admitted only after a health check that follows its last start.
 
 use super::{Case, broken, graph::Graph};
 use crate::{

@@ -1,5 +1,5 @@
-//! Law: before any point of no return, every database that will be upgraded has a backup set that was taken after
-//! the last possible write and proven by restore.
+//! Law: before any point of no return, every database that will be upgraded has a backup that was taken after the
+//! last possible write and verified by restore.
 
 use super::{Case, broken, graph::set};
 use crate::{

@@ -1,5 +1,5 @@
-//! Law: a plan that answers the loss of an upgrader by a restore and another grant is approved by somebody, and the schema
-//! before the upgrade is known, so that it can be read whether the restore brought it back.
+//! Law: a plan that answers the loss of an upgrader by a restore and another migration attempt is approved by somebody,
+//! and the schema before the upgrade is known, so that it can be read whether the restore brought it back.
 
 use super::{Case, broken, broken_whole};
 use crate::{

@@ -1,4 +1,4 @@
-//! Law: whatever the way forward changes, it gives back, later, and only that.
+//! Law: the way forward later reverts whatever it changes, and nothing else.
 
 use super::{Case, broken};
 use crate::{

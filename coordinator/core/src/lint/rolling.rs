@@ -1,5 +1,5 @@
 //! Law of strategy `rolling`: the database stays as it is, one member is out at a time, never fewer than the capacity floor
-//! stay in a balancer, and each passes whole: out, stopped, at the right release, started, proven, in.
+//! stay in a balancer, and each passes whole: out, stopped, at the right release, started, checked, in.
 
 use super::{Case, broken, broken_whole, graph::Graph};
 use crate::{

@@ -1,5 +1,5 @@
-//! Law: members start one after another, each proven before the next begins, the upgrader first. Only behind a proven upgrader
-//! may the others start together.
+//! Law: members start one after another, each passing its health check before the next begins, the upgrader first. Only once
+//! the upgrader has passed may the others start together.
 
 use super::{Case, broken, graph::Graph};
 use crate::{

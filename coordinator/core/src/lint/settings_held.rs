@@ -1,7 +1,7 @@
 //! Law: what members share, such as replication, is switched off before any database is upgraded or restored, and comes
-//! back only when every member is proven: replication between two schemas corrupts both. One that loses writes comes back
-//! earlier (`no_lost_writes`). A member's own settings belong to its own way;
-//! those that the way forward gives back are changed again before a restore stops it.
+//! back only when every member has passed its health check: replication between two schemas corrupts both. One that loses
+//! writes comes back earlier (`no_lost_writes`). A member's own settings belong to its own way; those that the way
+//! forward reverts are changed again before a restore stops it.
 
 use super::{Case, broken};
 use crate::{

@@ -1,6 +1,6 @@
 //! Law: a first start that stays in service does not stay for good. Once every member is admitted, whoever may have upgraded is
-//! drained, stopped, started, proven and admitted again, and only then the login of the first start is taken away. A restore takes
-//! it away when everybody is stopped, before it proves that nobody writes. No other plan has such steps.
+//! drained, stopped, started, checked and admitted again, and only then the login of the first start is taken away. A restore
+//! takes it away when everybody is stopped, before it verifies that nobody writes. No other plan has such steps.
 
 use super::{Case, broken, broken_whole, graph::Graph};
 use crate::{
@@ -79,7 +79,7 @@ fn restart(
     let graph = &case.forward;
     let groups: Vec<&[&Step]> = pass.chunk_by(|a, b| a.action.kind() == b.action.kind()).collect();
     let kinds = groups.iter().filter_map(|group| group.first()).map(|step| step.action.kind());
-    // The same servers as before, and what is taken is given back under the same keys.
+    // The same servers as before, and what is changed is reverted under the same keys.
     let alike = |kind: ActionKind| {
         let place = |step: &Step| (step.target.clone(), step.makes_change.clone(), step.settles.clone());
         let before = graph.on_balancer(kind, member).chain(graph.on_member(kind, member));

@@ -16,7 +16,6 @@ pub(super) struct Place {
     parts: Vec<Part>,
 }
 
-/// A piece of a place.
 #[derive(Debug, Clone, Copy)]
 enum Part {
     Index(usize),

@@ -10,7 +10,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What to check, again and again.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct DriftQuery {
     /// Changes with each cluster file and rollout. Only compared.
@@ -21,7 +20,6 @@ pub struct DriftQuery {
     pub service: Option<ServiceSpec>,
     /// The balancers that should obey this agent.
     pub balancers: BTreeMap<BalancerName, BalancerSpec>,
-    /// The databases whose schemas to read.
     pub databases: BTreeMap<DatabaseName, DatabaseQuery>,
 }
 
@@ -32,7 +30,6 @@ pub struct Drift {
     pub epoch: String,
     /// What is no longer as it was set up.
     pub changes: Vec<SiteChange>,
-    /// The schema of each database.
     pub schemas: BTreeMap<DatabaseName, String>,
     /// How long ago the check began.
     pub age: Millis,
@@ -41,11 +38,9 @@ pub struct Drift {
 /// Something that would make the next restart or upgrade fail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteChange {
-    /// The member or balancer.
     pub subject: String,
     /// The code whose page explains it.
     pub code: String,
-    /// What was seen.
     pub text: String,
     /// What to do; empty if the text says it.
     pub remedy: String,

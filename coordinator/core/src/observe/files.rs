@@ -16,7 +16,6 @@ const PATHS_MAX: usize = 200;
 /// Asks a member about the release of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagingQuery {
-    /// How it is staged.
     pub stage: StageRelease,
     /// How the link is switched, if releases are directories.
     pub switch: Option<SwitchRelease>,
@@ -72,12 +71,10 @@ pub struct FileFacts {
 }
 
 impl FileFacts {
-    /// Nothing is known, for this reason.
     pub fn unknown(why: impl Into<String>) -> Self {
         Self { unknown: vec![why.into()], ..Self::default() }
     }
 
-    /// Cuts the lists to what an answer holds.
     pub fn shorten(&mut self) {
         for paths in [&mut self.put_back, &mut self.set_aside] {
             paths.sort();

@@ -44,7 +44,6 @@ pub struct ForeignLock {
     pub held_by: String,
     /// Since when, as the lock itself says; empty: it does not. Not every tool writes UTC.
     pub since: String,
-    /// Whether the lock's owner is alive.
     pub life: Life,
     /// What says so.
     pub proof: String,
@@ -107,15 +106,14 @@ impl Tool {
     }
 }
 
-/// Whether the owner of a lock is alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Life {
     /// Its session is there.
     Alive,
-    /// Proven gone.
+    /// Known to be gone.
     Dead,
-    /// Neither is proven.
+    /// Neither is certain.
     Unknown,
 }
 
@@ -135,8 +133,8 @@ impl ForeignLock {
         matches!(self.tool, Tool::GolangMigrate | Tool::Flyway) && self.lock.starts_with("table ")
     }
 
-    /// Whether a rollout must not start beside it: somebody migrates, it is not proven that nobody does, or the application's own
-    /// migration would wait in vain for the dead. What may be part of the application's daily work is only told.
+    /// Whether a rollout must not start beside it: somebody migrates, it is not certain that nobody does, or the application's
+    /// own migration would wait in vain for the dead. What may be part of the application's daily work is only told.
     pub const fn blocks(&self) -> bool {
         !matches!(self.tool, Tool::Advisory)
     }

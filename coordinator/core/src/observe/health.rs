@@ -23,7 +23,6 @@ pub struct ExpectedService {
 /// What an agent checks of its application, again and again.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthQuery {
-    /// What should run.
     pub expected: ExpectedService,
     pub probes: Vec<Probe>,
     /// The databases, whose paths commands may name.
@@ -33,12 +32,10 @@ pub struct HealthQuery {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HealthState {
-    /// It runs and passes its checks.
     Healthy,
     /// It runs and does not pass them, or is another release.
     Failing,
     Stopped,
-    /// Nothing could tell.
     #[default]
     #[serde(other)]
     Unknown,
@@ -54,7 +51,6 @@ impl HealthState {
         }
     }
 
-    /// Whether it was seen not to serve.
     pub const fn is_failure(self) -> bool {
         matches!(self, Self::Failing | Self::Stopped)
     }

@@ -9,7 +9,6 @@ pub struct OutputQuery {
     pub rollout: RolloutId,
     pub step: StepId,
     pub attempt: Attempt,
-    /// From which byte on.
     pub offset: u64,
 }
 
@@ -18,7 +17,6 @@ pub struct OutputQuery {
 pub struct OutputPart {
     /// Standard output and error.
     pub text: String,
-    /// The offset of the next part.
     pub next: u64,
     /// Whether that may be there already.
     pub more: bool,

@@ -15,7 +15,6 @@ pub enum Overlooked {
         /// Its connections to the database server. Without any, it is listed because it runs from the application's installation.
         sockets: BTreeSet<ClientSocket>,
     },
-    /// A PgBouncer.
     Pooler {
         /// Its connections to the database server.
         sockets: BTreeSet<ClientSocket>,

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 /// The primary, its log, and who follows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {
-    /// The server that takes writes.
     pub primary: String,
     /// Rises with every change of primary; 0 where the engine has no such number.
     pub timeline: u64,

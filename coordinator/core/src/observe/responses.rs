@@ -32,7 +32,7 @@ impl Responses {
         self.total.saturating_sub(self.errors).saturating_sub(self.refused)
     }
 
-    /// What has been added since `earlier`; none if the counters have begun anew.
+    /// What has been added since `earlier`; none if the counters have begun again.
     pub fn since(&self, earlier: &Self) -> Option<Self> {
         // A request without an answer is told from a waiting one only by an estimate, which may fall.
         let errors = self.errors.saturating_sub(earlier.errors);

@@ -4,7 +4,6 @@ use crate::{cluster::DatabaseSpec, ids::DatabaseName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What the rollback needs of one host.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackQuery {
     /// Directories that must still be there: the old release, the old shared files.
@@ -15,7 +14,6 @@ pub struct RollbackQuery {
     /// The switch back to the old release's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch: Option<crate::step::action::SwitchRelease>,
-    /// Which rollout is taken back.
     #[serde(default)]
     pub rollout: Option<crate::ids::RolloutId>,
     /// Whether this host has migrated a database in it.
@@ -29,7 +27,6 @@ pub struct RollbackQuery {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackFacts {
-    /// What would stop the rollback with users out.
     pub problems: Vec<String>,
     /// By database what has been written since the upgrade.
     pub written: BTreeMap<DatabaseName, WrittenRows>,

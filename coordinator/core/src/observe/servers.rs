@@ -9,14 +9,13 @@ use std::collections::BTreeMap;
 pub struct ServerFacts {
     /// Primary and standbys; none where the engine does not tell.
     pub replication: Option<Replication>,
-    /// The lockouts that the primary's fencing table lists as in force.
+    /// The lockouts that the primary's fencing table lists as active.
     pub lockouts: Vec<LockoutFacts>,
 }
 
 /// A lockout, and shell commands with which a person ends it. Lockkeeper never runs them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockoutFacts {
-    /// Whose it is.
     pub group: ClusterId,
     /// The token of the lockout, or of the last restore under it.
     pub token: Token,
@@ -24,6 +23,5 @@ pub struct LockoutFacts {
     pub ended: Option<Token>,
     /// The temporary logins of attempts that are not closed, each with the command that removes it.
     pub logins: BTreeMap<String, String>,
-    /// The command that unlocks the database.
     pub unlock: String,
 }

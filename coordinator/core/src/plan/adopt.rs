@@ -33,13 +33,10 @@ pub struct Adoption {
     pub finished: BTreeMap<DatabaseName, SchemaProbe>,
 }
 
-/// Which members a stage is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum For {
     All,
-    /// Members that have the new version already.
     New,
-    /// Those that still have the old one.
     Old,
 }
 
@@ -71,7 +68,8 @@ pub(super) fn proven_schema(input: &PlanInput<'_>, database: &DatabaseName) -> O
     let proven =
         input.observed.proven.as_ref().filter(|proven| input.adopt && proven.version == *input.to)?;
     let (left, seen) = (proven.schemas.get(database)?, &input.observed.databases.get(database)?.schema);
-    // A catalog changes in ordinary operation. The members that still have the version are proven on it before anything else.
+    // A catalog changes in ordinary operation. The members that still have the version pass a health check on it before
+    // anything else.
     let may_drift = is_fingerprint(left) && is_fingerprint(seen) && !new_members(input).is_empty();
     Some(if may_drift { seen } else { left }.clone())
 }
@@ -274,8 +272,8 @@ pub(super) fn undo(input: &PlanInput<'_>) -> Vec<Stage> {
     input.profile.undo.iter().filter(opens).map(only).collect()
 }
 
-/// Proofs of members that run the new version already: those that a start would need, and the profile's own. Not those
-/// between stop and start: they are true of a stopped member alone, such as that nobody holds its port.
+/// Health checks of members that run the new version already: those that a start would need, and the profile's own.
+/// Not those between stop and start: they hold only for a stopped member, such as that its port is free.
 fn proofs(input: &PlanInput<'_>) -> Vec<StepTemplate> {
     let steps = input.profile.stages.iter().flat_map(|stage| &stage.steps).filter(|s| s.on == On::Each);
     let mut stopped = false;
@@ -295,7 +293,7 @@ fn proofs(input: &PlanInput<'_>) -> Vec<StepTemplate> {
         .collect()
 }
 
-/// Whether it is a proof that takes a running application.
+/// Whether it is a check that needs a running application.
 fn wants_answer(step: &StepTemplate) -> bool {
     let mut probes = step.prove.iter().flat_map(|proof| &proof.probes);
     let asks =

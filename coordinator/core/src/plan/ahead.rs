@@ -68,7 +68,7 @@ pub(super) fn stage(input: &PlanInput<'_>) -> Option<Stage> {
     (!stage.steps.is_empty()).then_some(stage)
 }
 
-/// A command that is its own proof.
+/// A command that is itself the check.
 fn ask(command: &CommandTemplate) -> StepTemplate {
     let what = ProbeTemplate::Command { command: command.clone(), contains: Template::literal("") };
     let prove = ProofTemplate {

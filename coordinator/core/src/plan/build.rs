@@ -46,12 +46,10 @@ impl<'a> Build<'a> {
         Self { input, versions: Versions { from, to: input.to, version }, tree }
     }
 
-    /// What templates are filled in with.
     pub(super) fn scope(&self) -> TemplateScope<'a> {
         TemplateScope::new(self.input.profile, self.input.cluster).with_versions(self.versions)
     }
 
-    /// A member's own action.
     pub(super) fn member_action(
         &self,
         step: &StepTemplate,
@@ -276,7 +274,6 @@ impl<'a> Build<'a> {
         }
     }
 
-    /// An action of a database's executor.
     pub(super) fn database_action(
         &self,
         kind: ActionKind,
@@ -436,7 +433,7 @@ impl<'a> Build<'a> {
         })
     }
 
-    /// A member's proof for a step of the kind `of`.
+    /// A member's health check for a step of the kind `of`.
     pub(super) fn prove(
         &self,
         proof: &ProofTemplate,
@@ -468,7 +465,7 @@ impl<'a> Build<'a> {
         for probe in all.iter().filter(|p| scope.holds(&p.when)).map(|p| &p.what) {
             probes.extend(probe_of(self.input.cluster, scope, probe, kind)?);
         }
-        // Silence is never success: a proof without a probe proves nothing.
+        // Silence is never success: a health check needs a probe.
         if probes.is_empty() {
             return Err(problem("the health check has no probe"));
         }

@@ -20,7 +20,6 @@ pub struct PlannedCommand {
     pub step: Option<StepId>,
     /// Whether that step belongs to the upgrade or to a rollback.
     pub direction: Option<Direction>,
-    /// What it is run for.
     pub purpose: String,
     /// It runs on one of these.
     pub hosts: Vec<MemberName>,
@@ -29,11 +28,8 @@ pub struct PlannedCommand {
     /// How to ask a host whether it would refuse the command, unless that has an account.
     #[serde(skip)]
     pub query: Option<AccountQuery>,
-    /// Program and arguments.
     pub argv: Vec<String>,
-    /// Whether a shell interprets it.
     pub shell: bool,
-    /// Additional environment.
     pub env: BTreeMap<String, String>,
     /// Working directory, empty for the root.
     pub dir: String,

@@ -42,7 +42,6 @@ pub(super) struct Ways {
     pub(super) migrated_with: BTreeMap<DatabaseName, DatabaseName>,
 }
 
-/// A plan's steps in the making.
 pub(super) struct Expansion<'a> {
     input: &'a PlanInput<'a>,
     from: &'a Version,
@@ -59,7 +58,6 @@ pub(super) struct Expansion<'a> {
     phase: Phase,
     /// Members that certainly come after the first is admitted.
     others: BTreeSet<MemberName>,
-    /// Which members the present stage is for.
     whom: For,
     /// Servers that an adoption found out of their balancers.
     out: Servers,
@@ -180,7 +178,6 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    /// Whether the present stage is about this member.
     fn is_for(&self, member: &MemberName) -> bool {
         let seen = self.input.observed.members.get(member).and_then(|seen| seen.version.as_ref());
         match self.whom {
@@ -203,7 +200,6 @@ impl<'a> Expansion<'a> {
         (Ways { steps, undo, restore, migrated_with }, faults)
     }
 
-    /// Adds a stage for all its members or databases.
     fn stage(&mut self, stage: &Stage, way: Direction) {
         let scope = self.build(way).scope();
         let taken = |s: &&StepTemplate| {

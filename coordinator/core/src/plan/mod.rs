@@ -97,7 +97,6 @@ pub struct Plan {
     pub observed: LogTime,
     /// Connections the actions refer to by name.
     pub targets: Targets,
-    /// What was decided beforehand.
     pub policy: PlanPolicy,
     pub steps: Vec<Step>,
     /// The rollback before the point of no return: a step runs only while its `settles` is unreverted.
@@ -128,7 +127,6 @@ impl Plan {
         self.every_step().any(|step| step.action.kind() == ActionKind::CleanUp)
     }
 
-    /// Whether it reboots the members' hosts.
     pub fn is_reboot(&self) -> bool {
         self.steps.iter().any(|step| step.action.reboots())
     }
@@ -240,13 +238,13 @@ impl Plan {
     }
 }
 
-/// How members pass through the upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Strategy {
     /// All out, the first upgrades the database, the rest follow one by one.
     Offline,
-    /// No schema change: one member at a time out, through, proven and back in, never below the capacity floor.
+    /// No schema change: one member at a time is drained, restarted, checked and admitted, never below the
+    /// capacity floor.
     Rolling,
 }
 
@@ -277,7 +275,6 @@ impl Strategy {
         }
     }
 
-    /// Whether the databases are backed up and migrated.
     pub const fn migrates(self) -> bool {
         match self {
             Strategy::Offline => true,
@@ -285,7 +282,6 @@ impl Strategy {
         }
     }
 
-    /// Whether the application is locked out of its databases.
     pub const fn locks_out(self) -> bool {
         match self {
             Strategy::Offline => true,
@@ -305,7 +301,6 @@ pub struct BoundFacts {
     pub profile: ProfileName,
     /// BLAKE3 of the profile.
     pub profile_digest: String,
-    /// Members, their identities and source versions.
     pub members: BTreeMap<MemberName, BoundMember>,
     pub databases: BTreeMap<DatabaseName, BoundDatabase>,
     /// Members' servers that an adoption found out of their balancers, with the state they were found in. Somebody else
@@ -328,7 +323,6 @@ pub struct BoundFacts {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundMember {
-    /// Its certificate's incarnation.
     pub incarnation: Incarnation,
     pub version: Version,
     /// Tree hash of the staged new release; empty if it is staged by the plan.
@@ -363,7 +357,6 @@ impl Targets {
     }
 }
 
-/// What the cluster file decided for this rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanPolicy {
     pub on_upgrader_loss: OnUpgraderLoss,

@@ -77,7 +77,7 @@ pub struct Observed {
     pub lockout_gaps: super::lockout::LockoutGaps,
 }
 
-/// A version that a rollout left the members at, with the schemas it was proven with.
+/// A version that a rollout left the members at, with the schemas it was verified with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proven {
     pub version: Version,
@@ -87,11 +87,9 @@ pub struct Proven {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedMember {
-    /// Its certificate's incarnation.
     pub incarnation: Incarnation,
     /// The application's installed version; none if it could not be read or there is no application.
     pub version: Option<Version>,
-    /// Whether its agent answered.
     pub reachable: bool,
     /// The kinds of action its agent can do.
     pub actions: BTreeSet<ActionKind>,
@@ -101,13 +99,11 @@ pub struct ObservedMember {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedDatabase {
-    /// What the engine says it is.
     pub identity: String,
     pub schema: String,
 }
 
 impl super::Plan {
-    /// The balancers that hold requests in it.
     pub(crate) fn holding_balancers(&self) -> BTreeSet<crate::ids::BalancerName> {
         let holding = self.targets.balancers.iter().filter(|(_, spec)| spec.hold.is_some());
         holding.map(|(name, _)| name.clone()).collect()

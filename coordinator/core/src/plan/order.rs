@@ -13,7 +13,6 @@ pub(super) enum Lane {
     Database(DatabaseName),
 }
 
-/// What a step waits for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Before {
     pub(super) steps: Vec<StepId>,
@@ -22,7 +21,6 @@ pub(super) struct Before {
     pub(super) all: Option<StepId>,
 }
 
-/// Numbers and edges.
 #[derive(Debug, Default)]
 pub(super) struct Order {
     last: u32,
@@ -33,7 +31,6 @@ pub(super) struct Order {
     /// The last steps of each lane since the last barrier.
     tails: BTreeMap<Lane, Before>,
     lane: Option<Lane>,
-    /// What the next step waits for.
     before: Before,
     /// `before` is `base`.
     from_base: bool,

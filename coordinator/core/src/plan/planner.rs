@@ -20,7 +20,6 @@ use crate::{
     version::Version,
 };
 
-/// The format of plan files this version writes.
 pub const FORMAT: u32 = 1;
 
 /// Makes the plan that brings the cluster from what was observed to `input.to`, or says everything that stands in
@@ -131,7 +130,6 @@ fn left(input: &PlanInput<'_>) -> ClusterSpec {
     left
 }
 
-/// The steps of the upgrade and of its rollbacks.
 fn ways(input: &PlanInput<'_>, from: &Version, may: &safety::WhoMay) -> Result<Ways, Report> {
     let mut expansion = Expansion::new(input, from, &may.upgraders);
     expansion.every_way();
@@ -267,7 +265,6 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
     }
 }
 
-/// The hops as people write them.
 pub(super) fn hops_text(hops: &[Hop]) -> String {
     hops.iter().map(|hop| format!("{} -> {}", hop.from, hop.to)).collect::<Vec<_>>().join(", then ")
 }

@@ -1,4 +1,5 @@
-//! Values of a cluster file that can be filled in and still cannot be right, or hardly: `cluster check` tells them by day.
+//! Values of a cluster file that can be filled in and still cannot be right, or hardly: `cluster check` tells them
+//! beforehand.
 
 use super::{
     Step,

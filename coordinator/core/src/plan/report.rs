@@ -41,7 +41,6 @@ pub struct PlanReport {
     /// Whether it removes what earlier rollouts left, and does nothing else.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub clean_up: bool,
-    /// Whether hosts are rebooted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reboot: bool,
     /// Vendor-supported jumps.
@@ -51,7 +50,6 @@ pub struct PlanReport {
     pub profile_digest: String,
     /// When the facts were observed.
     pub observed: LogTime,
-    /// Members that were observed.
     pub members: usize,
     /// The way forward, some steps a line.
     pub lines: Vec<ReportLine>,
@@ -66,7 +64,6 @@ pub struct PlanReport {
     /// The same over all of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_wait: Option<ClientWait>,
-    /// The first step that cannot be undone.
     pub point_of_no_return: Option<StepId>,
     /// The backup sets that lead back after it.
     pub sets: Vec<String>,
@@ -75,7 +72,6 @@ pub struct PlanReport {
     pub serial: Vec<String>,
     /// `rolling`: how many stay in each balancer.
     pub floor: Vec<String>,
-    /// How clients are locked out of each database.
     #[serde(rename = "door")]
     pub lockout: Vec<String>,
     /// What is lost with whom.
@@ -102,7 +98,7 @@ pub struct PlanReport {
     pub exclude: Vec<String>,
     /// When it stops by itself.
     pub stop: String,
-    /// What will be changed and given back.
+    /// What will be changed and reverted.
     #[serde(rename = "owed")]
     pub temporary_changes: Vec<ChangeKey>,
     /// What is removed after it, by the retention policy.
@@ -110,11 +106,9 @@ pub struct PlanReport {
     pub retention: Vec<String>,
     /// What it needs before it may be applied.
     pub needs: String,
-    /// Things to know before approving.
     pub warnings: Vec<Fault>,
 }
 
-/// Some steps as one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ReportLine {
     /// What lies between this line and the one before.
@@ -125,7 +119,6 @@ pub struct ReportLine {
     pub what: String,
     /// Members pass one at a time.
     pub serial: bool,
-    /// How it is undone.
     pub undo: String,
     /// How long it takes, once for all that stand side by side.
     pub about: Millis,
@@ -137,11 +130,9 @@ pub struct ReportLine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ruler {
-    /// Users are out from here on.
     OutageBegins,
     /// From here on the only exits are forward or a restore.
     PointOfNoReturn,
-    /// The first member serves users again.
     OutageEnds,
 }
 

@@ -25,10 +25,10 @@ pub(super) fn stages(profile: &Profile) -> Vec<Stage> {
         return Vec::new();
     }
     let of = |kind: ActionKind| profile.steps_of(kind).map(plain).collect::<Vec<_>>();
-    // What members share may have been given back already, and no database is restored while any is replicated.
+    // What members share may have been reverted already, and no database is restored while any is replicated.
     let (shared, own): (Vec<_>, Vec<_>) =
         of(ActionKind::ChangeSetting).into_iter().partition(|step| step.on == On::Database);
-    // What the way forward gives back to a member was taken for the time of an outage, and this is one more. What it keeps
+    // What the way forward reverts on a member was changed for the time of an outage, and this is one more. What it keeps
     // belongs to the new release.
     let for_a_time =
         |step: &StepTemplate| profile.steps_of(ActionKind::RestoreSetting).any(|back| back.with == step.with);

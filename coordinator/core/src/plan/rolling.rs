@@ -1,5 +1,5 @@
-//! Strategy `rolling`: one member at a time is taken out, restarted or brought to another release, proven and put back,
-//! and the database stays as it is.
+//! Strategy `rolling`: one member at a time is taken out, restarted or brought to another release, checked and put
+//! back, and the database stays as it is.
 //!
 //! The profile's own steps on members are used, in its order; its steps on databases are left out. So a plan is refused
 //! unless the profile says that both versions have one schema.
@@ -118,7 +118,6 @@ pub(super) fn copies_nothing(input: &PlanInput<'_>) -> Result<(), Report> {
     Err(Report::one(fault.help("plan --strategy offline, or let both releases use the same directories")))
 }
 
-/// Whether one group has both versions.
 pub(super) fn are_together(groups: &[Vec<Version>], from: &Version, to: &Version) -> bool {
     let names = |group: &[Version], version: &Version| group.iter().any(|named| named.is_same(version));
     groups.iter().any(|group| names(group, from) && names(group, to))

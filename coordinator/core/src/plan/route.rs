@@ -22,7 +22,7 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
         }
     }
     if input.adopt && from == *to {
-        // Everybody is there already; proof and admission are left.
+        // Everybody is there already; health check and admission are left.
         return Ok((Vec::new(), from));
     }
     if from == *to {

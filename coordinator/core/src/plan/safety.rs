@@ -51,7 +51,8 @@ pub(super) fn who_may(input: &PlanInput<'_>, from: &Version) -> Result<WhoMay, R
 
 /// Staged releases must be one and the same.
 fn releases(input: &PlanInput<'_>, faults: &mut Vec<Fault>) {
-    // A release in use may have grown caches since it was installed; its member is proven by its answers.
+    // A release in use may have grown caches since it was installed; its member is verified by its
+    // answers.
     let in_use = |m: &MemberName| {
         input.observed.members.get(m).and_then(|seen| seen.version.as_ref()) == Some(input.to)
     };

@@ -21,10 +21,8 @@ const FORMAT: u32 = 1;
 pub struct Timings {
     /// Format of the file; 1.
     pub timings: u32,
-    /// The group that was measured.
     pub cluster_id: ClusterId,
     pub cluster: ClusterName,
-    /// The plan it carried out.
     pub plan: PlanHash,
     pub profile: ProfileName,
     /// BLAKE3 of the profile.
@@ -36,7 +34,6 @@ pub struct Timings {
     pub steps: Vec<Measured>,
 }
 
-/// How long one kind of step took.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Measured {
@@ -51,7 +48,6 @@ pub struct Measured {
 pub struct Slot {
     pub stage: String,
     pub action: ActionKind,
-    /// To what kind of target.
     pub on: TargetRole,
     /// Counts the steps of this action that the stage has for one target, from 1.
     pub nth: u32,
@@ -61,9 +57,7 @@ pub struct Slot {
 #[serde(rename_all = "kebab-case")]
 pub enum TargetRole {
     Member,
-    /// A member's server in a balancer.
     Balancer,
-    /// The maintenance answer of a balancer.
     Maintenance,
     /// The database of this name: one may be a hundred times as large as another.
     Database(DatabaseName),
@@ -114,7 +108,7 @@ impl Timings {
             == (&plan.bound.profile_digest, plan.strategy, &plan.from, &plan.to)
     }
 
-    /// Gives the way forward of a plan these times. Its hash is not made anew.
+    /// Gives the way forward of a plan these times. Its hash is not recomputed.
     pub(super) fn put_on(&self, plan: &mut Plan) -> Result<(), Report> {
         if !self.fits(plan) {
             return Err(Report::one(self.of_another_way(plan)));
@@ -170,7 +164,6 @@ pub fn read_timings(file: &str, text: &str) -> Result<Timings, Report> {
     if timings.timings == FORMAT { Ok(timings) } else { Err(fault(format!("format {}", timings.timings))) }
 }
 
-/// The slots of steps, in their order.
 fn slots(steps: &[Step]) -> Vec<Slot> {
     let mut counts: BTreeMap<(&str, ActionKind, &Target), u32> = BTreeMap::new();
     let mut slots = Vec::with_capacity(steps.len());

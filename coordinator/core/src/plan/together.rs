@@ -52,7 +52,6 @@ impl Targets {
 }
 
 impl Plan {
-    /// Every database that it migrates.
     pub fn migrated(&self) -> impl Iterator<Item = &DatabaseName> {
         let firsts = self.steps.iter().filter_map(|step| match &step.action {
             Action::UpgradeDatabase(upgrade) => Some(&upgrade.database),

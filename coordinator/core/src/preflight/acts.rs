@@ -1,4 +1,5 @@
-//! What agents have tried. An executor is chosen anew when one is lost, so every candidate must be able.
+//! What agents have tried. An executor is chosen again when one is lost, so every candidate must be
+//! able.
 
 use super::{
     Finding,

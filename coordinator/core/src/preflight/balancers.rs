@@ -99,7 +99,7 @@ fn place(socket: &str) -> String {
     }
 }
 
-/// Balancers out of which somebody has taken every member before: a rollout gives back what it finds, and would end with nobody in
+/// Balancers out of which somebody has taken every member before: a rollout restores what it finds, and would end with nobody in
 /// front.
 pub fn nobody_in(looks: &Looks, plan: &Plan) -> Vec<Finding> {
     let mut drained: BTreeMap<&BalancerName, BTreeSet<&MemberName>> = BTreeMap::new();

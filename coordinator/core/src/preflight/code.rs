@@ -2,15 +2,10 @@
 
 /// A host of the cluster file has no agent in the group.
 pub const NOT_ENROLLED: &str = "LK8001";
-/// An agent does not answer.
 pub const NO_ANSWER: &str = "LK8002";
-/// A check has not finished.
 pub const UNFINISHED: &str = "LK8003";
-/// A preflight check has failed.
 pub const FAILED: &str = "LK8004";
-/// A preflight check has a warning.
 pub const ADVISORY: &str = "LK8005";
-/// The application does not pass its health check.
 pub const UNHEALTHY: &str = "LK8006";
 /// Agents reach different balancers under one name.
 pub const SEVERAL_BALANCERS: &str = "LK8007";
@@ -20,13 +15,11 @@ pub const FOREIGN_HEALTH: &str = "LK8008";
 pub const LOGIN_STAYS: &str = "LK8009";
 /// A file or directory that a step needs is missing.
 pub const MISSING: &str = "LK8010";
-/// The trial of this upgrade has failed.
 pub const TRIAL_FAILED: &str = "LK8011";
 /// A copy of this machine would not cut its network.
 pub const NO_ISOLATION: &str = "LK8012";
 /// A person's certificate expires.
 pub const EXPIRES: &str = "LK8013";
-/// A rollout is under way.
 pub const ROLLOUT_ACTIVE: &str = "LK8014";
 /// Sessions that can write come from no host of the cluster.
 pub const UNKNOWN_CLIENT: &str = "LK5202";
@@ -34,7 +27,6 @@ pub const UNKNOWN_CLIENT: &str = "LK5202";
 pub const NOT_CARRIED: &str = "LK5312";
 /// A pooler may deliver statements of the old release after the lockout.
 pub const POOLER_QUEUES: &str = "LK8015";
-/// A trial is under way.
 pub const TRIAL_RUNS: &str = "LK8016";
 /// In a trial, the migration removed all or most rows of a table.
 pub const ROWS_LOST: &str = "LK8017";

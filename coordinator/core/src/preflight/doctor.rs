@@ -20,10 +20,8 @@ const CHANGE_OLD_MS: u64 = 3_600_000;
 /// Who was not told so long ago knows it by now.
 const NOTICE_OLD_MS: u64 = 24 * 3_600_000;
 
-/// What a diagnosis rests on.
 #[derive(Debug)]
 pub struct DoctorFacts<'a> {
-    /// What the source knows.
     pub state: &'a State,
     /// Whose knowledge it is.
     pub stamp: Stamp,
@@ -40,7 +38,6 @@ pub struct DoctorFacts<'a> {
 /// `doctor --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoctorView {
-    /// Where this comes from.
     #[serde(flatten)]
     pub stamp: Stamp,
     /// What is wrong, the worst first.

@@ -20,7 +20,6 @@ pub struct Finding {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingVerdict {
-    /// As it should be.
     Good,
     /// Should be known before the upgrade.
     Warning,
@@ -28,7 +27,6 @@ pub enum FindingVerdict {
     Blocked,
 }
 
-/// How many stand so.
 pub fn count(findings: &[Finding], verdict: FindingVerdict) -> u32 {
     u32::try_from(findings.iter().filter(|f| f.verdict == verdict).count()).unwrap_or(u32::MAX)
 }

@@ -164,7 +164,6 @@ impl Needs {
         self.agents.get(agent).is_some_and(|needs| needs.contains_key(need))
     }
 
-    /// Whether any step needs this.
     pub fn any(&self, need: &Precondition) -> bool {
         self.agents.values().any(|needs| needs.contains_key(need))
     }

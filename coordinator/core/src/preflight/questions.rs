@@ -15,7 +15,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// What one agent is asked.
 pub fn query(
     spec: &ClusterSpec,
     profile: &Profile,
@@ -46,7 +45,8 @@ pub fn query(
     Ok(query)
 }
 
-/// How a member's application is worked and proven with the version that it told last; none where it told none.
+/// How a member's application is controlled and checked with the version that it told last; none where it told
+/// none.
 pub fn application(
     spec: &ClusterSpec,
     profile: &Profile,
@@ -68,7 +68,7 @@ pub fn is_executor(spec: &ClusterSpec, executors: &[MemberName], member: &Member
     spec.executors(executors).contains(member)
 }
 
-/// Whether the cluster file leaves an agent a look at a database or a balancer with these `executors`.
+/// Whether the cluster file lets an agent inspect a database or a balancer with these `executors`.
 pub fn may_look(executors: &[MemberName], member: &MemberName) -> bool {
     executors.is_empty() || executors.contains(member)
 }
@@ -113,7 +113,6 @@ fn settings(
     .collect()
 }
 
-/// How the wanted databases are looked at.
 pub fn databases(
     spec: &ClusterSpec,
     profile: &Profile,

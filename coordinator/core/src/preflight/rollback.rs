@@ -15,10 +15,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// The code of [`NotReady`].
 pub const NOT_READY: &str = "LK3045";
 
-/// What the hosts have found against a rollback.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("nothing was changed, because the rollback would fail: {}. Fix that, or add --anyway", .0.join("; "))]
 pub struct NotReady(pub Vec<String>);
@@ -34,7 +32,6 @@ pub fn subject<'a>(state: &'a State, actor: &Actor, command: &Command) -> Option
     rollout.filter(|_| dry_run(state, actor, command).is_ok())
 }
 
-/// Decides by what the hosts have answered.
 pub fn may_begin(preview: &RollbackView) -> Result<(), NotReady> {
     if preview.problems.is_empty() { Ok(()) } else { Err(NotReady(preview.problems.clone())) }
 }

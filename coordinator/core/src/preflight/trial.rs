@@ -20,9 +20,9 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "trial", rename_all = "kebab-case")]
 pub enum TrialNeed {
-    /// This upgrade cannot be tried.
-    Impossible { reasons: Vec<String> },
-    /// A recent trial has passed.
+    Impossible {
+        reasons: Vec<String>,
+    },
     Passed,
     /// None has.
     Needed {

@@ -48,7 +48,6 @@ static READ: LazyLock<ProfileCatalog> = LazyLock::new(|| {
     ProfileCatalog { profiles, own: None }
 });
 
-/// Profiles by name.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProfileCatalog {
     profiles: BTreeMap<ProfileName, Arc<Profile>>,
@@ -57,7 +56,6 @@ pub struct ProfileCatalog {
 }
 
 impl ProfileCatalog {
-    /// The built-in profiles.
     pub fn built_in() -> Self {
         READ.clone()
     }
@@ -85,7 +83,6 @@ impl ProfileCatalog {
         self.own.as_ref()
     }
 
-    /// A profile by name.
     pub fn get(&self, name: &ProfileName) -> Option<&Profile> {
         self.profiles.get(name).map(Arc::as_ref)
     }
@@ -110,7 +107,6 @@ impl ProfileCatalog {
         READ.profiles.keys().find(|next| next.as_str().strip_suffix(SUCCESSOR_SUFFIX) == Some(name.as_str()))
     }
 
-    /// All profiles, by name.
     pub fn iter(&self) -> impl Iterator<Item = &Profile> {
         self.profiles.values().map(Arc::as_ref)
     }

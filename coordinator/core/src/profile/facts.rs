@@ -18,7 +18,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Ways to read an application's installed version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VersionQuery {
@@ -33,7 +32,6 @@ pub enum VersionQuery {
 }
 
 impl Profile {
-    /// How this member's installed version is found.
     pub fn version_query(&self, spec: &ClusterSpec, member: &MemberName) -> Result<VersionQuery, Unfilled> {
         let scope = TemplateScope::new(self, spec).of_member(member);
         // Which versions the release is about makes no difference to this question.
@@ -104,7 +102,6 @@ impl Profile {
         TemplateScope::new(self, spec).uncompared()
     }
 
-    /// Where a release lies on this member.
     pub fn release_directory(
         &self,
         spec: &ClusterSpec,
@@ -150,7 +147,6 @@ fn looks<'a>(
     looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
 }
 
-/// A command, filled in.
 pub(crate) fn command_spec(
     scope: &TemplateScope<'_>,
     command: &CommandTemplate,

@@ -12,13 +12,10 @@ use std::cmp::Ordering;
 /// One vendor-supported jump.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hop {
-    /// From this version.
     pub from: Version,
-    /// To this one.
     pub to: Version,
 }
 
-/// Which jumps the vendor supports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ladder {
     /// From any version to any higher one in one hop.
@@ -87,7 +84,6 @@ impl Ladder {
         }
     }
 
-    /// The rungs as text, for messages.
     pub fn describe(&self) -> String {
         match self {
             Ladder::Any => "any higher version in one hop".to_owned(),

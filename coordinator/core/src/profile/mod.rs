@@ -1,4 +1,5 @@
-//! Product knowledge as data: parameters, ladder, stages, steps, proofs and undo of one product.
+//! Product knowledge as data: parameters, ladder, stages, steps, health checks and undo of one
+//! product.
 //!
 //! Knows the kinds of steps, but no product: names of products stand in profiles only.
 

@@ -12,10 +12,8 @@ use std::collections::BTreeMap;
 
 pub use stage::*;
 
-/// A profile.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Profile {
-    /// Its name.
     pub name: ProfileName,
     /// One sentence about the product.
     pub about: String,
@@ -23,7 +21,6 @@ pub struct Profile {
     pub digest: Digest,
     /// What it asks the cluster file for, by dotted key.
     pub parameters: BTreeMap<String, ParameterDecl>,
-    /// Which jumps the vendor supports.
     pub ladder: Ladder,
     /// The parameter in which a cluster file may name the ladder's versions; empty: they are the profile's.
     pub rungs: String,
@@ -36,29 +33,25 @@ pub struct Profile {
     pub shared: Vec<Template>,
     /// Which certificates its HTTPS health checks accept.
     pub https: Option<HttpsTemplate>,
-    /// Who may upgrade a database.
     pub upgrader: Eligible,
     /// Whether its migration works only as a sysadmin of SQL Server.
     pub needs_sysadmin: bool,
     /// Databases that are upgraded before all others, in this order.
     pub databases: Vec<Template>,
-    /// Where releases lie.
     pub release: ReleaseLayout,
     /// How the application is worked; the first that applies.
     pub service: Vec<Alternative<ServiceTemplate>>,
     /// How the installed version is found; the first that applies.
     pub version: Vec<Alternative<VersionTemplate>>,
-    /// How the schema's version is found.
     pub schema: Option<SchemaTemplate>,
     /// How the upgrade tool is told its login; the first that applies, else it is told none.
     pub credential: Vec<Alternative<CredentialTemplate>>,
     /// What may be changed for as long as a rollout lasts.
     pub settings: Vec<SettingTemplate>,
-    /// The way forward.
     pub stages: Vec<Stage>,
-    /// The way back before the point of no return.
+    /// The rollback before the point of no return.
     pub undo: Vec<Stage>,
-    /// What a restore does with the new release, before the set takes the database's place.
+    /// What a restore does with the new release, before the backup takes the database's place.
     pub restore: Vec<Stage>,
     /// For each parameter what may stand in it, from all the places it is used at.
     pub(crate) uses: BTreeMap<String, TemplatePosition>,
@@ -71,35 +64,25 @@ impl Profile {
     }
 }
 
-/// A parameter the profile asks for.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ParameterDecl {
-    /// Its type.
     pub kind: ParameterKind,
-    /// Whether the cluster file must say it.
     pub required: bool,
-    /// What it is if the cluster file says nothing.
     pub default: Option<Parameter>,
     /// What it is instead at a database of this engine.
     pub defaults: Vec<(Engine, Parameter)>,
-    /// For people.
     pub about: String,
 }
 
-/// Types of parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParameterKind {
-    /// A text.
     Text,
     /// One of some words.
     Word(Vec<String>),
-    /// A whole number.
     Number,
-    /// Yes or no.
     Flag,
     /// A duration such as `10s`.
     Duration,
-    /// A list of texts, such as an argument vector.
     List,
     /// A table of texts, such as an environment. Its entries are the parameters `KEY.NAME`.
     Table,
@@ -120,10 +103,8 @@ impl ParameterKind {
     }
 }
 
-/// Who may upgrade a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Eligible {
-    /// Every member.
     Any,
     /// Members whose label `role` is this.
     Pinned(String),
@@ -131,66 +112,49 @@ pub enum Eligible {
     ByRole(Vec<String>),
 }
 
-/// Something that applies under a condition.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alternative<T> {
-    /// When it applies.
     pub when: Condition,
-    /// What it is.
     pub what: T,
 }
 
-/// A condition on parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
-    /// Applies always.
     Always,
     /// The parameter is set or has a default.
     Set(String),
     /// The parameter has this value, as text.
     Is(String, String),
-    /// That one does not hold.
     Not(Box<Condition>),
-    /// All of these hold.
     All(Vec<Condition>),
 }
 
 /// See [`crate::step::action::Https`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct HttpsTemplate {
-    /// The file of certificates.
     pub ca: Template,
-    /// The name in the server's certificate.
     pub server_name: Template,
-    /// Whether the certificate is verified.
     pub verify: Template,
 }
 
-/// How an application is worked.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "a profile has one or two of them")]
 pub enum ServiceTemplate {
     /// As a process of its own.
     Process {
-        /// What to start.
         command: CommandTemplate,
-        /// Where its output goes.
         log: Template,
         /// How long after SIGTERM until SIGKILL.
         stop_wait: Template,
     },
-    /// By commands.
     Command {
         /// Starts and returns.
         start: CommandTemplate,
         /// Stops and returns.
         stop: CommandTemplate,
-        /// Looks.
         status: CommandTemplate,
-        /// A log that it writes.
         log: Template,
     },
-    /// By systemd.
     Systemd {
         /// The units of a member; the first serves users.
         units: Vec<Template>,
@@ -198,7 +162,6 @@ pub enum ServiceTemplate {
         roles: TableTemplate,
         /// How long a stop or a start may take.
         wait: Template,
-        /// A log that it writes.
         log: Template,
     },
     /// By Docker Compose, in the release's project.
@@ -208,39 +171,32 @@ pub enum ServiceTemplate {
         /// How long a stop or a start may take.
         wait: Template,
     },
-    /// By the tools of Windows.
     Windows {
         /// The service manager's tool.
         sc: Vec<Template>,
         /// The web server's tool.
         appcmd: Vec<Template>,
-        /// Its sites.
         sites: Vec<Template>,
-        /// Their pools.
         pools: Vec<Template>,
         /// Services, by key names.
         services: Vec<Template>,
         /// How long each may take.
         wait: Template,
-        /// A log that it writes.
         log: Template,
     },
 }
 
-/// A command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CommandTemplate {
     /// Program and arguments; a template that is just a parameter of type list stands for all its texts.
     pub argv: Vec<Template>,
     /// Additional environment.
     pub env: TableTemplate,
-    /// Working directory.
     pub dir: Template,
     /// Run by `sh -c`.
     pub shell: bool,
     /// Limit, empty for the default.
     pub timeout: Option<Template>,
-    /// Exit codes that mean success.
     pub success: Vec<i32>,
     /// Codes that mean success and that the machine has to be restarted.
     pub restart: Vec<i32>,
@@ -252,16 +208,13 @@ pub struct CommandTemplate {
     pub user: Template,
 }
 
-/// A table of texts.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableTemplate {
-    /// Entry by entry.
     Entries(BTreeMap<String, Template>),
     /// All entries of a parameter of type table.
     Parameter(String),
 }
 
-/// Ways to find the installed version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum VersionTemplate {
     /// First line of a file.
@@ -272,7 +225,6 @@ pub enum VersionTemplate {
     Command(Box<CommandTemplate>),
 }
 
-/// How the schema's version is found and judged.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SchemaTemplate {
     /// SQL that answers one value.
@@ -287,12 +239,10 @@ pub struct SchemaTemplate {
     pub may_stay: bool,
 }
 
-/// Ways to tell the upgrade tool its login.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CredentialTemplate {
-    /// In the environment.
     Environment(TableTemplate),
-    /// In a file made from a template on the holder's disk.
+    /// In a file made from a template on the migrating node's disk.
     FileTemplate(Template),
     /// In the application's own configuration.
     Application {
@@ -300,15 +250,14 @@ pub enum CredentialTemplate {
         user: Template,
         /// The files that hold the login.
         files: Vec<Template>,
-        /// Further variables.
         variables: TableTemplate,
     },
 }
 
-/// Something outside the application that a rollout changes and gives back: replication, a service's start type, a port.
+/// Something outside the application that a rollout changes and reverts: replication, a service's start type, a port.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SettingTemplate {
-    /// Its name; with its member or database the key under which it is owed.
+    /// With its member or database, the key of the temporary change.
     pub name: SettingName,
     /// Whose it is: each member's, or a database's.
     pub on: On,

@@ -2,18 +2,14 @@
 
 use super::template::{Runtime, Slot};
 
-/// What is known where a template stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TemplatePosition {
-    /// One member is meant.
     pub member: bool,
-    /// One database is meant.
     pub database: bool,
     /// The versions of the upgrade are known.
     pub versions: bool,
     /// What the executing host fills in.
     pub runtime: RuntimeUse,
-    /// A setting is written.
     pub setting: bool,
 }
 
@@ -28,20 +24,15 @@ pub enum RuntimeUse {
     Everything,
 }
 
-/// Why a slot may not stand at a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SlotRefusal {
     /// Only the executing host knows it.
     Runtime,
     /// A password in an argument list.
     Password,
-    /// No member is meant here.
     NoMember,
-    /// No database is meant here.
     NoDatabase,
-    /// The versions are not known here.
     NoVersions,
-    /// No setting is written here.
     NoSetting,
 }
 
@@ -55,31 +46,26 @@ impl TemplatePosition {
         setting: false,
     };
 
-    /// The same place with one member meant.
     #[must_use]
     pub const fn of_member(self) -> Self {
         Self { member: true, ..self }
     }
 
-    /// The same place with one database meant.
     #[must_use]
     pub const fn of_database(self) -> Self {
         Self { database: true, ..self }
     }
 
-    /// The same place with versions known.
     #[must_use]
     pub const fn with_versions(self) -> Self {
         Self { versions: true, ..self }
     }
 
-    /// The same place with run-time slots.
     #[must_use]
     pub const fn with_runtime(self, runtime: RuntimeUse) -> Self {
         Self { runtime, ..self }
     }
 
-    /// The same place where a setting is written.
     #[must_use]
     pub const fn of_setting(self) -> Self {
         Self { setting: true, ..self }
@@ -138,7 +124,6 @@ impl TemplatePosition {
 }
 
 impl SlotRefusal {
-    /// For people.
     pub const fn text(self) -> &'static str {
         match self {
             SlotRefusal::Runtime => {

@@ -12,7 +12,6 @@ pub struct UntilTemplate {
     pub probes: Vec<Alternative<ProbeTemplate>>,
     /// They must pass without a break for this long.
     pub settle: Template,
-    /// How often they are tried.
     pub interval: Template,
     /// How long after SIGTERM until SIGKILL.
     pub stop_wait: Template,
@@ -22,27 +21,21 @@ pub struct UntilTemplate {
     pub stays: Template,
 }
 
-/// Proofs that must hold for a while.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProofTemplate {
     /// All that apply must pass.
     pub probes: Vec<Alternative<ProbeTemplate>>,
     /// They must pass without a break for this long.
     pub settle: Template,
-    /// How often they are tried.
     pub interval: Template,
     /// Past it the member failed.
     pub within: Template,
 }
 
-/// A probe.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ProbeTemplate {
-    /// An HTTP answer.
     Http {
-        /// The URL.
         url: Template,
-        /// Expected status.
         status: Template,
         /// Text the body must contain.
         contains: Template,
@@ -53,7 +46,6 @@ pub enum ProbeTemplate {
         /// Limit of one request.
         timeout: Template,
     },
-    /// A TCP connect.
     Tcp {
         /// `host:port`.
         address: Template,
@@ -64,19 +56,14 @@ pub enum ProbeTemplate {
     Sql {
         /// SQL that answers one value.
         query: Template,
-        /// Expected value.
         equals: Template,
     },
-    /// A command.
     Command {
-        /// What to run.
         command: CommandTemplate,
         /// Text stdout must contain.
         contains: Template,
     },
-    /// A log.
     Log {
-        /// The file.
         file: Template,
         /// Regular expressions that must match.
         must: Vec<Template>,
@@ -87,7 +74,6 @@ pub enum ProbeTemplate {
     },
     /// A properties file.
     Settings {
-        /// The file.
         file: Template,
         /// Key -> value.
         values: TableTemplate,

@@ -41,7 +41,6 @@ pub(super) struct Context {
     settings: Vec<SettingTemplate>,
 }
 
-/// Reads a profile from its text.
 pub fn read_profile(file: &str, text: &str) -> Result<Profile, Report> {
     let (document, root) = Document::parse(file, text);
     let profile = profile(&document.section(String::new(), &root, 0..0), text);

@@ -25,7 +25,6 @@ pub(super) const COMPOSE: &str = "compose";
 /// Where packages and the digests of images are kept.
 const STORE: &str = "/var/lib/lockkeeper-releases";
 
-/// Where releases lie on a member.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReleaseLayout {
     /// The directory that holds the releases.
@@ -42,50 +41,31 @@ pub struct ReleaseLayout {
     pub data: Vec<Template>,
     /// `directories`, `in-place`, `deb`, `rpm`, `podman`, `docker` or `compose`.
     pub kind: Template,
-    /// See [`InPlace::path`].
     pub path: Template,
-    /// See [`InPlace::install`].
     pub install: Vec<Template>,
-    /// See [`Packages::names`].
     pub packages: Vec<Template>,
-    /// See [`Packages::migration`].
     pub migration: Vec<Template>,
-    /// See [`Image::name`].
     pub image: Template,
-    /// See [`Image::files`].
     pub files: Vec<Template>,
-    /// See [`Image::variable`].
     pub variable: Template,
-    /// See [`Project::name`].
     pub project: Template,
-    /// See [`Project::env_files`].
     pub env_files: Vec<Template>,
-    /// See [`Project::services`].
     pub services: Vec<Template>,
     /// How a directory is built from an archive.
     pub assemble: Option<AssemblyTemplate>,
 }
 
-/// See [`Assembly`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct AssemblyTemplate {
     /// The archive of `{version}`; empty: nothing is assembled.
     pub archive: Template,
-    /// See [`Assembly::additions`].
     pub additions: Template,
-    /// See [`Assembly::places`].
     pub places: TableTemplate,
-    /// See [`Assembly::modules`].
     pub modules: TableTemplate,
-    /// See [`Assembly::tool`].
     pub tool: Vec<Template>,
-    /// See [`Assembly::options`].
     pub options: Vec<Template>,
-    /// See [`Assembly::omit`].
     pub omit: Vec<Template>,
-    /// See [`Assembly::settings`].
     pub settings: Template,
-    /// See [`Assembly::values`].
     pub values: TableTemplate,
 }
 

@@ -13,7 +13,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// Why a template could not be filled in.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unfilled {
     /// The cluster file does not say it and there is no default.
@@ -25,18 +24,10 @@ pub enum Unfilled {
     /// The parameter is of another type than is needed here.
     #[error("the parameter {0:?} is not {1}")]
     ParameterType(String, &'static str),
-    /// The member has no such value.
     #[error("member {member} has no value {key:?}")]
-    MemberValue {
-        /// Which member.
-        member: MemberName,
-        /// Which value.
-        key: String,
-    },
-    /// The placeholder has no meaning at this place.
+    MemberValue { member: MemberName, key: String },
     #[error("{0} is not available here")]
     NoMeaning(String),
-    /// What came out is of the wrong type.
     #[error("{0:?} is not {1}")]
     NotA(String, &'static str),
     /// The parameter's value holds a placeholder nobody knows.
@@ -57,9 +48,7 @@ impl Unfilled {
 /// The versions of an upgrade, and the one a step is about.
 #[derive(Debug, Clone, Copy)]
 pub struct Versions<'a> {
-    /// What is installed.
     pub from: &'a Version,
-    /// What shall be.
     pub to: &'a Version,
     /// The one this step is about.
     pub version: &'a Version,
@@ -92,13 +81,11 @@ impl<'a> TemplateScope<'a> {
         Self { member: self.spec.members.get(name).map(|spec| (name, spec)), ..self }
     }
 
-    /// The same with one database meant.
     #[must_use]
     pub const fn of_database(self, name: &'a DatabaseName) -> Self {
         Self { database: Some(name), ..self }
     }
 
-    /// The same with versions known.
     #[must_use]
     pub const fn with_versions(self, versions: Versions<'a>) -> Self {
         Self { versions: Some(versions), ..self }
@@ -116,7 +103,6 @@ impl<'a> TemplateScope<'a> {
         })
     }
 
-    /// Whether a condition holds.
     pub fn holds(&self, condition: &Condition) -> bool {
         match condition {
             Condition::Always => true,
@@ -240,7 +226,6 @@ impl<'a> TemplateScope<'a> {
         Ok(out)
     }
 
-    /// A table.
     pub fn table(&self, table: &TableTemplate) -> Result<BTreeMap<String, String>, Unfilled> {
         match table {
             TableTemplate::Entries(entries) => {
@@ -271,7 +256,6 @@ impl<'a> TemplateScope<'a> {
             .unwrap_or_else(|| of(&self.spec.parameters))
     }
 
-    /// A duration.
     pub fn duration(&self, template: &Template) -> Result<Millis, Unfilled> {
         let text = self.text(template)?;
         Millis::parse(&text).map_err(|_| Unfilled::NotA(text, "a duration"))
@@ -283,13 +267,11 @@ impl<'a> TemplateScope<'a> {
         text.parse().map_err(|_| Unfilled::NotA(text, "a number in range"))
     }
 
-    /// Yes or no.
     pub fn flag(&self, template: &Template) -> Result<bool, Unfilled> {
         let text = self.text(template)?;
         text.parse().map_err(|_| Unfilled::NotA(text, "true or false"))
     }
 
-    /// The release directory of the version that is meant.
     pub fn release_directory(&self) -> Result<String, Unfilled> {
         let layout = &self.profile.release;
         match self.text(&layout.kind)?.as_str() {

@@ -1,27 +1,22 @@
 //! Texts with `{slots}`: parsed once, checked where they stand, filled in by the planner.
 //!
 //! A brace pair whose inside does not begin with a small letter (`{2,3}`, `{"a":1}`, `${HOME}`) is plain text. Whoever reads what
-//! a person wrote asks for [`slip`]s too: a text in force goes on meaning what it meant.
+//! a person wrote asks for [`slip`]s too: a text that was applied goes on meaning what it meant.
 
 use crate::document::distance;
 use std::fmt;
 
-/// A text with slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template {
     parts: Vec<TemplatePart>,
 }
 
-/// A piece of a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TemplatePart {
-    /// Stays as it is.
     Text(String),
-    /// Is filled in.
     Slot(Slot),
 }
 
-/// What can be filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Slot {
     /// `{member.name}`
@@ -36,9 +31,7 @@ pub enum Slot {
     ReleaseLink,
     /// `{version}`: the version this step is about.
     Version,
-    /// `{from}`
     From,
-    /// `{to}`
     To,
     /// `{database}`: the database's name in the cluster file.
     Database,
@@ -51,15 +44,11 @@ pub enum Slot {
 /// What only the executing host can fill in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Runtime {
-    /// `{credential.user}`
     CredentialUser,
-    /// `{credential.password}`
     CredentialPassword,
-    /// `{credential.file}`
     CredentialFile,
     /// `{credential.host}`: of the instance that takes writes.
     CredentialHost,
-    /// `{credential.port}`
     CredentialPort,
     /// `{credential.server}`: host, instance name and port as Microsoft's clients take them.
     CredentialServer,
@@ -67,7 +56,6 @@ pub enum Runtime {
     CredentialDatabase,
     /// `{database.NAME.path}`
     DatabasePath(String),
-    /// `{token}`
     Token,
     /// `{setting.value}`: what a setting is made.
     SettingValue,
@@ -79,7 +67,6 @@ pub const SLOTS: &str = "{member.name} {member.host} {member.KEY} {release} {rel
      {credential.host} {credential.port} {credential.server} {credential.database} {database.NAME.path} {token} \
      {setting.value}";
 
-/// A slot nobody knows.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown placeholder {{{name}}}{hint}", name = .0, hint = meant(.0))]
 pub struct UnknownSlot(pub String);
@@ -162,7 +149,6 @@ fn meant(written: &str) -> String {
 }
 
 impl Template {
-    /// Parses a text.
     pub fn parse(text: &str) -> Result<Self, UnknownSlot> {
         let mut parts = Vec::new();
         let mut plain = String::new();
@@ -191,17 +177,14 @@ impl Template {
         Ok(Self { parts })
     }
 
-    /// A text without slots.
     pub fn literal(text: impl Into<String>) -> Self {
         Self { parts: vec![TemplatePart::Text(text.into())] }
     }
 
-    /// Its pieces.
     pub fn parts(&self) -> &[TemplatePart] {
         &self.parts
     }
 
-    /// Its slots.
     pub fn slots(&self) -> impl Iterator<Item = &Slot> {
         self.parts.iter().filter_map(|part| match part {
             TemplatePart::Slot(slot) => Some(slot),

@@ -71,7 +71,6 @@ impl TemplateScope<'_> {
 }
 
 impl Profile {
-    /// A member's units, if the profile names them.
     pub fn units(&self, spec: &ClusterSpec, member: &MemberName) -> Vec<String> {
         TemplateScope::new(self, spec).of_member(member).units().unwrap_or_default()
     }
@@ -85,7 +84,6 @@ impl Profile {
             )
     }
 
-    /// Whether a member may be elected to migrate.
     pub(crate) fn may_migrate(&self, spec: &ClusterSpec, member: &MemberName) -> bool {
         match &self.upgrader {
             super::Eligible::Any | super::Eligible::ByRole(_) => {

@@ -48,9 +48,6 @@ impl RecordFault {
 }
 
 /// The file's text.
-///
-/// # Errors
-/// When a command cannot be encoded.
 pub fn render(script: &Script) -> Result<String, RecordFault> {
     let mut text = String::new();
     let mut lines = 0;

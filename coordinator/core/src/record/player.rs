@@ -1,4 +1,4 @@
-//! Applies every entry and makes every decision of a script anew, and says where the first one differs.
+//! Applies every entry and recomputes every decision of a script, and says where the first one differs.
 
 use super::{Decision, Script, ScriptEntry, digest::Digester};
 use crate::{
@@ -14,7 +14,7 @@ pub struct Played {
     pub entries: u64,
     /// Of these, compared with the audit written when the command was applied first.
     pub audited: u64,
-    /// Decisions made anew.
+    /// Decisions that were recomputed.
     pub decisions: u64,
 }
 
@@ -27,31 +27,11 @@ pub enum ReplayDifference {
     #[error(
         "LK3612: replaying entry {index} ({what}) gives a different result: audit {found}, recorded {expected}"
     )]
-    Audit {
-        index: LogIndex,
-        what: String,
-        /// In the record.
-        expected: String,
-        /// Now.
-        found: String,
-    },
+    Audit { index: LogIndex, what: String, expected: String, found: String },
     #[error("LK3613: after entry {index} ({what}) the state differs: digest {found}, recorded {expected}")]
-    State {
-        index: LogIndex,
-        what: String,
-        /// In the record.
-        expected: Digest,
-        /// Now.
-        found: Digest,
-    },
+    State { index: LogIndex, what: String, expected: Digest, found: Digest },
     #[error("LK3614: after entry {after} the leader decides differently: {found}, recorded {expected}")]
-    Decision {
-        after: LogIndex,
-        /// In the record.
-        expected: String,
-        /// Now.
-        found: String,
-    },
+    Decision { after: LogIndex, expected: String, found: String },
     /// The state the node held at the end is not the one its log leads to.
     #[error(
         "LK3615: the node's final state, at entry {index}, does not match its log: digest {expected}, replayed {found}"
@@ -77,7 +57,6 @@ impl ReplayDifference {
     }
 }
 
-/// Plays a script step by step.
 #[derive(Debug, Clone)]
 pub struct Player {
     state: State,
@@ -118,10 +97,7 @@ impl Player {
         Ok(self.digester.of(&self.state))
     }
 
-    /// Decides anew.
-    ///
-    /// # Errors
-    /// When something else is decided.
+    /// Recomputes the decision.
     pub fn decide(&mut self, decision: &Decision) -> Result<(), ReplayDifference> {
         self.played.decisions += 1;
         let commands = next(&self.state, &decision.facts);

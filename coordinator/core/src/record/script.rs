@@ -9,7 +9,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A script: where it begins, and what happened then.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Script {
     pub head: Head,
@@ -94,7 +93,6 @@ fn group_of(base: &State, entries: &[ScriptEntry]) -> ClusterId {
     base.group.as_ref().map(|g| g.cluster.clone()).or(founded).unwrap_or_else(|| ClusterId(String::new()))
 }
 
-/// One command of the log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScriptEntry {
     pub index: LogIndex,

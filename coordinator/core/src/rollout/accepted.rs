@@ -4,10 +4,8 @@ use crate::{ids::DatabaseName, time::LogTime, version::Version};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The feature of `Command::AcceptSchema`.
 pub const ACCEPT_FEATURE: u32 = 9;
 
-/// How many acceptances are kept.
 pub const ACCEPTED_KEPT: usize = 16;
 
 pub type Schemas = BTreeMap<DatabaseName, String>;

@@ -8,7 +8,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Something that a person can do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub enum Choice {
@@ -19,7 +18,6 @@ pub enum Choice {
     Resume,
     /// Revert the temporary changes.
     Abort,
-    /// Return to the old release.
     Rollback {
         method: Method,
     },
@@ -32,7 +30,6 @@ pub enum Choice {
         database: DatabaseName,
         restore_first: bool,
     },
-    /// Overrule a migration's failure.
     AcceptMigration {
         database: DatabaseName,
     },
@@ -56,7 +53,6 @@ pub enum Choice {
     AcceptChange {
         key: ChangeKey,
     },
-    /// End a step that is under way.
     Cancel {
         step: StepId,
     },
@@ -78,9 +74,7 @@ pub struct Advice {
     pub first: String,
     /// The command line, with `R` for a reason; empty for [`Choice::Manual`].
     pub command: String,
-    /// What the command does.
     pub effect: String,
-    /// Whether it takes an admin.
     pub admin: bool,
 }
 

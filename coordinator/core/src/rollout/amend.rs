@@ -22,7 +22,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// The feature from which on a plan can be amended between two grants, whether the set is back or not.
+/// The feature from which on a plan can be amended between two migration attempts, whether the backup
+/// is back or not.
 const AMENDS_RESTORED: u32 = 3;
 
 /// What the rollout's plan rested on, with what is known now of who can act: an amended plan is made from that, so that
@@ -74,7 +75,8 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
 
 /// Whether the rollout may go on by `plan`; answers the steps that are done and are made again.
 ///
-/// `floor` is [`State::floor`](super::State::floor): older agents amend nothing between two grants.
+/// `floor` is [`State::floor`](super::State::floor): older agents amend nothing between two
+/// migration attempts.
 pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<StepId>, Rejection> {
     let no = |cause| Err(Rejection::NotAmended(cause));
     let way = rollout.way();
@@ -165,7 +167,8 @@ fn same_place(was: &Step, is: &Step) -> bool {
         about: is.about.clone(),
         ..was.clone()
     };
-    // Whether a half-done upgrade can be gone on with is no wording: a touched database is not talked into order.
+    // Whether a half-done upgrade can be gone on with is no wording: a modified database is not talked into
+    // order.
     let resumes = |step: &Step| matches!(&step.action, Action::UpgradeDatabase(upgrade) if upgrade.resumes);
     was.action.kind() == is.action.kind() && resumes(was) == resumes(&is) && read_as == is
 }
@@ -194,8 +197,8 @@ fn still_stands(was: &Action, is: &Action) -> bool {
     }
 }
 
-/// What is made again on one member: a start or proof that reads differently and all that follow it, unless users are
-/// served there already.
+/// What is made again on one member: a start or health check that reads differently and all that follow it, unless
+/// users are served there already.
 fn again<'a>(
     rollout: &'a Rollout,
     plan: &'a Plan,

@@ -30,7 +30,7 @@ pub struct Assignment {
     pub inputs: BTreeMap<String, String>,
     /// For a step that reverts a temporary change: the captured value, while the change is unreverted.
     pub captured: Option<String>,
-    /// Grants that are not closed.
+    /// Migration attempts that are not closed.
     pub grants: BTreeMap<DatabaseName, (MemberName, Token)>,
     /// Addresses whose sessions may be ended, as people permitted.
     pub permitted: BTreeSet<ClientAddress>,
@@ -50,7 +50,7 @@ pub struct Assignment {
 
 impl Assignment {
     /// An attempt that nobody hands out, or no more, with what its host needs to know. Nothing is handed over with it: no
-    /// grant, no permission.
+    /// right to migrate, no permission.
     pub fn unassigned(rollout: &Rollout, step: &Step, attempt: AttemptRef) -> Self {
         let key = step.settles.as_ref().and_then(|key| rollout.temporary_changes.get(key));
         Self {
@@ -71,7 +71,6 @@ impl Assignment {
     }
 }
 
-/// The attempt at a step that is assigned.
 pub(super) fn attempt_at(rollout: &Rollout, step: StepId) -> Option<AttemptRef> {
     let record = rollout.record(step)?;
     let StepPhase::Assigned { member, token, .. } = &record.phase else { return None };

@@ -1,4 +1,4 @@
-//! Whether a submitted plan is one that the cluster file and profile in force lead to.
+//! Whether a submitted plan is one that the current cluster file and profile lead to.
 //!
 //! Anybody can write a plan file with a correct hash. So the plan is derived again and compared as a whole, and a field that is
 //! added to plans is covered without being named here. The file contributes only what `lockkeeper plan` takes as arguments, and
@@ -21,7 +21,6 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// How many differences a refusal lists.
 const DIFFERENCES_SHOWN: usize = 5;
 
 #[derive(Debug)]

@@ -96,10 +96,8 @@ pub enum PolicyStage {
     Declined(String),
     /// Cancel the migration, and lock its node out.
     EndMigration,
-    /// A step has to end first.
     Wait,
     Turn,
-    /// Let the rollback continue.
     Continue,
     /// Go on with the upgrade.
     GoOn(Recourse),

@@ -12,7 +12,7 @@ pub struct BlockedReport {
 }
 
 impl BlockedReport {
-    /// Nobody has to do anything: the effect is there, and its proof, which last answered `why`, is asked again.
+    /// Nobody has to do anything: the effect is there, and its check, which last answered `why`, is asked again.
     pub fn not_yet(why: String) -> Self {
         Self { code: Word::UnderWay.into(), text: why, remedy: String::new() }
     }

@@ -29,18 +29,19 @@ pub struct Envelope {
     pub command: Command,
 }
 
-/// Everything that can change the replicated state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// The group's first entry.
-    Init { cluster: ClusterId, name: ClusterName, generation: Generation },
+    Init {
+        cluster: ClusterId,
+        name: ClusterName,
+        generation: Generation,
+    },
     /// A node's identity is part of the group from now on.
     Enrol(Enrol),
-    /// A join token exists.
     TokenCreate {
         /// Digest of its secret.
         hash: Digest,
-        /// Whom it lets in.
         member: MemberName,
         /// Not valid after.
         expires: LogTime,
@@ -60,10 +61,8 @@ pub enum Command {
         text: String,
         /// Text of a profile that is not built in; empty otherwise.
         profile: String,
-        /// The checked content.
         spec: Box<ClusterSpec>,
     },
-    /// A person signs a plan.
     Approve {
         plan: PlanHash,
         /// Ticket or reason.
@@ -83,11 +82,22 @@ pub enum Command {
         start_at: Option<LogTime>,
     },
     /// The leader makes one agent the executor of a shared target.
-    SetExecutor { rollout: RolloutId, target: SharedTarget, member: MemberName },
-    /// The leader elects the member that upgrades a database: one grant, one attempt.
-    Elect { rollout: RolloutId, database: DatabaseName, member: MemberName },
-    /// The leader hands a step to an agent.
-    Assign { rollout: RolloutId, step: StepId, member: MemberName },
+    SetExecutor {
+        rollout: RolloutId,
+        target: SharedTarget,
+        member: MemberName,
+    },
+    /// The leader elects the member that migrates a database, for one attempt.
+    Elect {
+        rollout: RolloutId,
+        database: DatabaseName,
+        member: MemberName,
+    },
+    Assign {
+        rollout: RolloutId,
+        step: StepId,
+        member: MemberName,
+    },
     /// An agent is about to change a setting and has captured its value.
     #[serde(rename = "OwedIntent")]
     RecordChange {
@@ -96,36 +106,57 @@ pub enum Command {
         captured: String,
     },
     /// An agent cannot go on until somebody else acts; `None` when it can again.
-    ReportBlocked { attempt: AttemptRef, blocked: Option<BlockedReport> },
+    ReportBlocked {
+        attempt: AttemptRef,
+        blocked: Option<BlockedReport>,
+    },
     /// An agent's last word on an attempt.
-    Outcome { attempt: AttemptRef, result: OutcomeResult },
+    Outcome {
+        attempt: AttemptRef,
+        result: OutcomeResult,
+    },
     /// A person pauses the rollout at the next step boundary.
-    Pause { reason: String },
-    /// A person lets it go on.
+    Pause {
+        reason: String,
+    },
     Resume,
     /// A person turns back; only before the point of no return.
-    Abort { reason: String },
-    /// A person lets a failed step be tried again.
-    Retry { step: StepId },
+    Abort {
+        reason: String,
+    },
+    Retry {
+        step: StepId,
+    },
     /// A person accepts that a temporary change is not reverted.
     #[serde(rename = "AcceptOwed")]
-    AcceptChange { key: ChangeKey, reason: String },
+    AcceptChange {
+        key: ChangeKey,
+        reason: String,
+    },
     /// The leader stops: something is wrong that no attempt reported.
-    Halt { rollout: RolloutId, cause: HaltCause },
+    Halt {
+        rollout: RolloutId,
+        cause: HaltCause,
+    },
     /// The leader closes a rollout whose steps are all settled.
-    Finish { rollout: RolloutId },
+    Finish {
+        rollout: RolloutId,
+    },
     /// A person decides what follows a lost or failed migration whose node is verified to be locked out.
     Takeover {
         database: DatabaseName,
         /// Who makes the next attempt; none leaves it to the election.
         to: Option<MemberName>,
-        /// Whether the proven set takes the place of the database first.
+        /// Whether the verified backup takes the place of the database first.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restore_first: bool,
         reason: String,
     },
-    /// The leader lets another grant follow a lost one, as the approved plan says.
-    Regrant { rollout: RolloutId, database: DatabaseName },
+    /// The leader lets another migration attempt follow a lost one, as the approved plan says.
+    Regrant {
+        rollout: RolloutId,
+        database: DatabaseName,
+    },
     /// Who may speak: see [`TrustCommand`].
     Trust(TrustCommand),
     /// A person founds a new generation on the longest surviving log. Never proposed: applied once, offline, by
@@ -159,10 +190,12 @@ pub enum Command {
         powered_off: bool,
     },
     /// A person ends that; the member comes back through an upgrade of its own.
-    Include { member: MemberName, reason: String },
-    /// The agent of an excluded member tells that the application there is proven stopped.
+    Include {
+        member: MemberName,
+        reason: String,
+    },
+    /// The agent of an excluded member tells that the application there is verified as stopped.
     LateStop {
-        /// Its own member.
         member: MemberName,
     },
     /// A person permits that an unknown client's sessions are ended when a database is made quiet.
@@ -172,7 +205,10 @@ pub enum Command {
         reason: String,
     },
     /// A person leaves out a balancer that is gone for good.
-    ExcludeBalancer { balancer: BalancerName, reason: String },
+    ExcludeBalancer {
+        balancer: BalancerName,
+        reason: String,
+    },
     /// An agent tells what came of a trial on its host.
     TrialEnded {
         database: DatabaseName,
@@ -188,9 +224,14 @@ pub enum Command {
         accept_loss: bool,
     },
     /// A person ends the attempt at a step that is under way. Its agent stops it as at its time limit, and it fails.
-    Cancel { step: StepId, reason: String },
+    Cancel {
+        step: StepId,
+        reason: String,
+    },
     /// A person asks for the approval of a plan. It replaces the one that was submitted before.
-    Submit { plan: Box<Plan> },
+    Submit {
+        plan: Box<Plan>,
+    },
     /// An operator withdraws the submitted plan, or an approver rejects it. Its approvals are void.
     Withdraw {
         /// The one that the person was shown.
@@ -219,7 +260,10 @@ pub enum Command {
         obstacle: Option<String>,
     },
     /// The leader lets the rollout go on after a failure, as the approved plan says.
-    AutoContinue { rollout: RolloutId, recourse: super::automatic::Recourse },
+    AutoContinue {
+        rollout: RolloutId,
+        recourse: super::automatic::Recourse,
+    },
     /// An operator says that the installed release works with the present schemas.
     AcceptSchema {
         version: crate::version::Version,
@@ -242,7 +286,6 @@ pub enum Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrol {
-    /// Its name in the cluster file.
     pub member: MemberName,
     /// The voter number its certificate request asked nothing about; assigned by the proposer, checked here.
     pub node_id: NodeId,
@@ -267,9 +310,7 @@ pub struct AttemptRef {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutcomeResult {
-    /// Positively proven.
     Done {
-        /// What proves it.
         evidence: String,
         /// Values for later steps.
         outputs: BTreeMap<String, String>,
@@ -294,7 +335,7 @@ pub enum OutcomeResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// As before the grant.
+    /// As before the migration attempt.
     Untouched,
     /// As it should be after.
     Finished,
@@ -304,11 +345,8 @@ pub enum Verdict {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
-    /// It is part of the state.
     Applied {
-        /// The log index it took effect at.
         index: LogIndex,
-        /// The rollout it concerned, if any.
         rollout: Option<RolloutId>,
     },
     /// It lost; nothing changed.

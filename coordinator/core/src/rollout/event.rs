@@ -10,7 +10,6 @@ use crate::{
 use std::fmt;
 
 impl EventKind {
-    /// Whether it only tells how work is distributed.
     pub const fn is_detail(&self) -> bool {
         matches!(
             self,

@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The code with which a database's adapter names sessions that nobody expected.
 pub const FORGOTTEN_NODE: &str = "LK5202";
 
-/// One decision of a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exclusion {
     pub by: String,
@@ -23,11 +22,11 @@ pub struct Exclusion {
     /// The version a member was left at, as far as its rollout knows; none for an address and outside a rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<Version>,
-    /// Since when a member's application is proven not to run; none as long as nobody could look.
+    /// Since when a member's application is known not to run; none as long as nobody could check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<LogTime>,
-    /// Why it is taken for stopped before its agent has proven that: a person says that its host is off, or the rollout had
-    /// stopped it. Its agent looks all the same when it hears of the exclusion.
+    /// Why it is taken for stopped before its agent has verified that: a person says that its host is off, or the rollout
+    /// had stopped it. Its agent looks all the same when it hears of the exclusion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub off: Option<String>,
 }
@@ -44,10 +43,8 @@ impl Exclusion {
     }
 }
 
-/// Whom a rollout goes on without.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Excluded {
-    /// Members of its plan.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub members: BTreeMap<MemberName, Exclusion>,
     /// Balancers that are gone for good: nobody is taken out of them or let in any more.

@@ -30,7 +30,6 @@ pub enum HaltCause {
         member: MemberName,
         step: StepId,
     },
-    /// A setting was given back, but reads differently.
     #[serde(rename = "OwedDiffers")]
     RevertDiffers {
         key: ChangeKey,
@@ -51,13 +50,11 @@ pub enum HaltCause {
         /// What its agent observed.
         text: String,
     },
-    /// Users have been out for longer than `policy.longest_outage`.
     OutageTooLong {
         limit: crate::time::Millis,
     },
     /// Users get clearly more server errors than before the upgrade.
     ErrorsRose {
-        /// The counts.
         text: String,
     },
     /// The new release has failed, could not be rolled back, and serves users again.
@@ -68,7 +65,6 @@ pub enum HaltCause {
 }
 
 impl HaltCause {
-    /// The cause's word and page.
     pub const fn code(&self) -> &'static str {
         let word = match self {
             HaltCause::StepFailed { .. } => Word::StepFailed,

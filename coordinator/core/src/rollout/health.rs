@@ -152,8 +152,8 @@ pub fn settling(state: &State, member: &MemberName) -> Option<((StepId, Attempt)
     Some(((check.id, rollout.record(check.id)?.attempt), rollout.settle_deferred(check)?))
 }
 
-/// What the agent of `member` checks: what its last start had to pass, while that is still in force; else what the profile asks of
-/// the installed version.
+/// What the agent of `member` checks: what its last start had to pass, while that still applies; else what the profile asks of the
+/// installed version.
 pub fn query(
     state: &State,
     profile: &Profile,

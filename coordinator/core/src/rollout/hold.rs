@@ -17,7 +17,6 @@ pub const OPEN: &str = "hold.open";
 /// The output with a hold's [`HoldFigures`]; the step's number follows.
 pub const FIGURES: &str = "hold.figures.";
 
-/// A hold that has not been reverted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OpenHold {
     pub balancer: BalancerName,
@@ -30,7 +29,6 @@ pub struct OpenHold {
     pub captured: String,
     /// Whether that step is done, and none has begun to switch it off since.
     pub in_force: bool,
-    /// Whether the rollout is halted until an operator acts.
     pub halted: bool,
     /// Whether the budget counts for each request by itself, so that the hold lasts through a rollback.
     pub per_request: bool,

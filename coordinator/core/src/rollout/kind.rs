@@ -3,7 +3,6 @@
 use super::Command;
 use serde::{Deserialize, Serialize};
 
-/// Kinds of command, for tables, metrics and audit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::VariantArray)]
 pub enum CommandKind {
     Init,

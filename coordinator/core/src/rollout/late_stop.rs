@@ -13,8 +13,8 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// The stop that `me` has not proven yet, in the words of the newest plan that has one; as attempt `attempt`, which no other
-/// attempt at that step may have. None while its balancer may still send users to it.
+/// The stop that `me` has not verified yet, in the words of the newest plan that has one; as attempt `attempt`, which no
+/// other attempt at that step may have. None while its balancer may still send users to it.
 ///
 /// Not when a person opened this host's boot guard since: whatever runs there then runs on purpose.
 pub fn late_stop(

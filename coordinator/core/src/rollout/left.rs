@@ -27,12 +27,10 @@ pub const LEFT_FEATURE: u32 = 9;
 /// The oldest entries beyond this are forgotten: a hundred upgrades of fifty members without any clean-up.
 const LEFT_KEPT: usize = 5_000;
 
-/// Something that a rollout made.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Made {
     /// Who can remove it.
     pub member: MemberName,
-    /// What and where.
     pub gone: CleanUp,
     /// Whether something newer has taken its place.
     pub old: bool,
@@ -55,7 +53,6 @@ impl Made {
     }
 }
 
-/// Where the rows of a backup are.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Location {
     /// In the directory for backups, or with the site's backup tool.
@@ -81,7 +78,7 @@ impl Location {
 /// All that is left, oldest first.
 pub(super) struct Inventory {
     pub(super) made: Vec<Made>,
-    /// Whether [`LEFT_FEATURE`] is in force.
+    /// Whether [`LEFT_FEATURE`] is enabled.
     pub(super) is_complete: bool,
     /// Whether [`DUMPED_FEATURE`] is.
     knows_copies: bool,
@@ -278,7 +275,6 @@ pub(super) fn note_ended(state: &mut State, rollout: &Rollout) {
     }
 }
 
-/// Notes that a member has removed something.
 pub(super) fn note_removed(state: &mut State, member: &MemberName, directory: &str) {
     let mut known = Inventory::of(state);
     known.forget(member, directory);

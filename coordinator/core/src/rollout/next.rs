@@ -34,11 +34,9 @@ pub const ANSWER_GRACE: Millis = Millis::from_secs(20);
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Facts {
     pub now: BootTime,
-    /// The leader itself.
     pub me: MemberName,
     /// Since when it leads; deadlines are restarted in full by a new leader.
     pub leading_since: BootTime,
-    /// What was heard of whom.
     pub members: BTreeMap<MemberName, MemberSight>,
     /// Since when each assignment's agent has been expected to answer; see [`note_assigned`].
     #[serde(with = "super::state::pairs")]
@@ -51,7 +49,7 @@ pub struct Facts {
     /// How the plan's maintenance window stands, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Hours>,
-    /// How the last look before the outage stands, if there has to be another one than that of `apply`.
+    /// The state of the preflight checks before the outage, if those of `apply` have to be repeated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_look: Option<LastLook>,
     /// What agents last observed of their applications; none while some agent is too old to report that.
@@ -71,10 +69,8 @@ pub struct Facts {
     pub balancer_lost: bool,
 }
 
-/// What the leader knows of one agent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSight {
-    /// When it was last heard of.
     pub last_seen: Option<BootTime>,
 }
 
@@ -85,7 +81,6 @@ impl Facts {
         self.now.since(seen.map_or(self.leading_since, |s| s.max(self.leading_since)))
     }
 
-    /// Whether a member counts as present.
     pub fn is_alive(&self, member: &MemberName, rollout: &Rollout) -> bool {
         *member == self.me || self.silence(member) < rollout.plan.policy.lost_after
     }
@@ -220,7 +215,8 @@ fn enters<'a>(
 }
 
 /// An assignment whose agent is gone or silent past the deadline. Time only ever causes a halt. In a halt only the closing of a
-/// grant goes on, and every way on waits for it: there it is said of the step, and taken back once its agent is heard again.
+/// migration attempt goes on, and every way on waits for it: there it is said of the step, and taken back once its agent is
+/// heard again.
 fn lost(rollout: &Rollout, facts: &Facts) -> Option<Command> {
     let halted = rollout.halted().is_some();
     let halt = |cause| Some(Command::Halt { rollout: rollout.id, cause });

@@ -28,7 +28,6 @@ const KNOWN_WITHIN_MS: u64 = 30_000;
 /// A rollout that was over so long ago is no news to a group that learnt of `[[notify]]` since.
 const NEWS_MS: u64 = 24 * 3_600_000;
 
-/// What became of a notice at a receiver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
     /// When it was sent last.
@@ -38,7 +37,6 @@ pub struct Delivery {
     pub error: Option<String>,
 }
 
-/// What came of sending a notice once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendResult {
     /// Names notice and receiver.
@@ -65,7 +63,6 @@ pub struct Notice {
     pub remedy: String,
     /// Since when, milliseconds since 1970.
     pub since: LogTime,
-    /// Whether users are served now.
     pub users: Users,
     /// The cause, what became of the data, and whether users are served; for a rollout that has ended or halted.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,10 +74,8 @@ pub struct Notice {
 pub struct Errand {
     /// Names notice and receiver; see [`State::notices`].
     pub key: String,
-    /// Who shall take it.
     pub to: Receiver,
     pub route: NoticeRoute,
-    /// Tries that failed.
     pub tries: u32,
     pub notice: Notice,
 }
@@ -112,7 +107,6 @@ fn recipient_key(key: &str, address: &str) -> String {
     format!("{key}/{address}")
 }
 
-/// Whether the site serves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Users {
@@ -120,7 +114,6 @@ pub enum Users {
     Served,
     /// Members get requests, and clearly more of those fail than before the upgrade.
     Failing,
-    /// No member does.
     NotServed,
     /// No member is known to, but one may.
     #[default]

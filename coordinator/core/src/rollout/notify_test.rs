@@ -8,7 +8,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The results of a test. The keys are stable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestReport {
     /// One for each sending node and target.
@@ -18,7 +17,6 @@ pub struct TestReport {
 /// The result for one target; each mail recipient is one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestResult {
-    /// The node that sent.
     pub node: MemberName,
     /// Which `[[notify]]` of the cluster file, counted from 1.
     pub entry: usize,
@@ -49,7 +47,6 @@ pub fn notice(cluster: &ClusterName, node: &MemberName, requested_by: &str, now:
     }
 }
 
-/// The results of sending to one `[[notify]]`.
 pub fn results(node: &MemberName, entry: usize, to: &Receiver, sent: &Sent) -> Vec<TestResult> {
     let targets = match to {
         Receiver::Mail(mail) => mail.to.clone(),

@@ -28,7 +28,6 @@ pub(super) fn input(rollout: &Rollout, step: &Step) -> Option<(String, String)> 
     are_awaited(rollout, step).then(|| (OLD_PROCESSES.to_owned(), wait().unwrap_or_default()))
 }
 
-/// The time limit of a step's attempt.
 pub(super) fn time_limit(rollout: &Rollout, step: &Step) -> Millis {
     let wait = WAIT.0.saturating_add(rollout.plan.policy.end_old_processes.unwrap_or_default().0);
     Millis(step.deadline.hard.0.saturating_add(if are_awaited(rollout, step) { wait } else { 0 }))
@@ -39,7 +38,6 @@ pub fn ended_after(inputs: &BTreeMap<String, String>) -> Option<Millis> {
     inputs.get(OLD_PROCESSES)?.parse().ok().map(Millis)
 }
 
-/// What the kernel tells of a process.
 #[derive(Debug, Clone, Default)]
 pub struct ProcessFacts {
     pub program: String,

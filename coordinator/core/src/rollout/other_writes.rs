@@ -60,7 +60,6 @@ impl Rollout {
         serde_json::from_str(self.outputs.get(&StepValue::OtherWrites.of(database))?).ok()
     }
 
-    /// Whether a step has reported such a write.
     pub(super) fn has_other_writes(&self, database: &DatabaseName) -> bool {
         matches!(self.other_writes(database), Some(OtherWrites::Seen(_)))
     }

@@ -19,7 +19,6 @@ pub(super) enum Outlook {
     UnderWay,
     /// The rollout as a whole stands still, which is said once and not of each step.
     Stopped,
-    /// Not yet.
     Waits(Wait),
 }
 

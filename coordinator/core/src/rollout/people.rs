@@ -33,20 +33,17 @@ pub enum CredentialKind {
     Unlisted,
 }
 
-/// One certificate or link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
     pub kind: CredentialKind,
     /// Whose: a person, or a user of a node's socket.
     pub name: String,
-    /// The role that it was issued with.
     pub role: Option<Role>,
     pub issued_by: String,
     pub issued: LogTime,
     pub expires: LogTime,
     /// The certificate with which it was obtained.
     pub parent: Option<CredentialId>,
-    /// Since when it is revoked.
     pub revoked: Option<LogTime>,
 }
 
@@ -140,7 +137,6 @@ impl Trust {
         self.role_of(name, earlier).map(|now| now.shared_with(earlier))
     }
 
-    /// Whether this credential was revoked by its id.
     pub fn is_revoked(&self, id: &CredentialId) -> bool {
         self.credentials.get(id).is_some_and(|credential| credential.revoked.is_some())
     }

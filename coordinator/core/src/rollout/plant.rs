@@ -15,23 +15,19 @@ use std::{cell::RefCell, rc::Rc};
 
 /// A bug. What it does not change is as without it.
 pub trait PlantedBug {
-    /// See [`machine::apply_audited`].
     fn apply(&self, state: &mut State, index: LogIndex, envelope: &Envelope) -> (Reply, Option<AuditEntry>) {
         machine::apply_audited(state, index, envelope)
     }
 
-    /// See [`propose`].
     fn next(&self, state: &State, facts: &Facts) -> Vec<Command> {
         propose(state, facts)
     }
 
-    /// See [`assignment::assignments_for`].
     fn assignments_for(&self, state: &State, me: &MemberName) -> Vec<Assignment> {
         assignment::assignments_for(state, me)
     }
 }
 
-/// The machine as it is.
 struct NoBug;
 
 impl PlantedBug for NoBug {}
@@ -50,22 +46,18 @@ fn planted() -> Rc<dyn PlantedBug> {
     PLANTED.with_borrow(Rc::clone)
 }
 
-/// See [`machine::apply`].
 pub fn apply(state: &mut State, index: LogIndex, envelope: &Envelope) -> Reply {
     apply_audited(state, index, envelope).0
 }
 
-/// See [`machine::apply_audited`].
 pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) -> (Reply, Option<AuditEntry>) {
     planted().apply(state, index, envelope)
 }
 
-/// See [`propose`].
 pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     planted().next(state, facts)
 }
 
-/// See [`assignment::assignments_for`].
 pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
     planted().assignments_for(state, me)
 }

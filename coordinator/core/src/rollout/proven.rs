@@ -8,7 +8,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// The version that the last rollout left the members at, with the schemas they were proven with.
+/// The version that the last rollout left the members at, with the schemas they were verified with.
 pub fn proven(state: &State) -> Option<Proven> {
     let proves = |rollout: &Rollout| match rollout.status() {
         // A clean-up looks at no database.

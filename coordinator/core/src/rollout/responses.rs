@@ -69,17 +69,14 @@ pub fn good_key(at: &BalancerServer) -> String {
     format!("responses.good.{}/{}", at.balancer, at.member)
 }
 
-/// What the responses say about the new release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ErrorRate {
     /// Too little traffic.
     Unknown,
-    /// No clear rise.
     Steady,
     /// Clearly more requests are refused, but a crawler or expired logins would look the same.
     Doubtful,
-    /// A clear rise.
     Risen,
 }
 
@@ -135,12 +132,10 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// The word of a rise.
     pub fn word(&self) -> Word {
         if self.error_rate == ErrorRate::Doubtful { Word::RefusalsRose } else { Word::ErrorsRose }
     }
 
-    /// The counts in a sentence.
     pub fn text(&self) -> String {
         let of = self.member.as_ref().map(|member| format!(" of {member}")).unwrap_or_default();
         let Self { before, after, .. } = *self;

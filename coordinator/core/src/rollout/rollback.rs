@@ -19,10 +19,8 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The feature of [`Command::Rollback`](super::Command::Rollback) and [`Command::Cancel`](super::Command::Cancel).
 pub const ROLLBACK_FEATURE: u32 = 8;
 
-/// How a rollout is taken back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Method {
@@ -34,7 +32,6 @@ pub enum Method {
     SwitchBack,
 }
 
-/// What a rollout keeps of a rollback.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackRecord {
     /// When the rollout had ended before, if it had.
@@ -44,7 +41,6 @@ pub struct RollbackRecord {
 }
 
 impl Rollout {
-    /// How it would be taken back now.
     pub fn rollback_method(&self) -> Method {
         match self.plan.strategy {
             Strategy::Rolling if self.plan.from != self.plan.to => Method::SwitchBack,
@@ -153,7 +149,6 @@ fn still_fits(state: &State, rollout: &Rollout) -> Result<(), Cause> {
 /// What the rollback of a rollout that has ended needs of the cluster file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RollbackNeeds {
-    /// The version that it would return to.
     pub to: Version,
     members: BTreeSet<MemberName>,
     excluded: BTreeSet<MemberName>,
@@ -212,7 +207,8 @@ impl RollbackNeeds {
     }
 }
 
-/// What is approved for the rollback of a rollout that has ended, and the policy in force for that. Another cluster file voids it.
+/// What is approved for the rollback of a rollout that has ended, and the policy that applies to that. Another cluster file voids
+/// it.
 pub fn approval_subject(state: &State, rollout: &Rollout) -> (PlanHash, PlanPolicy) {
     let mut policy = rollout.plan.policy.clone();
     if let Some(config) = &state.config {

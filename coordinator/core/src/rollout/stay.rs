@@ -40,9 +40,9 @@ impl Rollout {
         }
     }
 
-    /// Answers what is done again with a proof or an admission that has failed of a first start: its member's start and every proof
-    /// since. Nothing restarts a first start that has died, so that start is the service's then. One that lives is given up for a
-    /// failed proof alone, and only while no user can be there.
+    /// Answers what is done again with a health check or an admission that has failed of a first start: its member's start and
+    /// every health check since. Nothing restarts a first start that has died, so that start is the service's then. One that lives
+    /// is given up for a failed health check alone, and only while no user can be there.
     pub(super) fn start_anew(&mut self, failed: StepId) -> Vec<StepId> {
         let (plan, mut grants) = (self.plan.clone(), self.grants.iter());
         let in_place =

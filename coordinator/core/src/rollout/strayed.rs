@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The drains that have to be done once more. `let_in` tells of a drain whether its member gets users by now.
 pub fn strayed(rollout: &Rollout, let_in: impl Fn(&Step) -> bool) -> Vec<StepId> {
-    // Whether a drain holds takes a look at the whole plan, so it is asked of these servers alone.
+    // Whether a drain holds depends on the whole plan, so it is asked of these servers alone.
     let strays: BTreeSet<&ChangeKey> = rollout
         .plan
         .every_step()

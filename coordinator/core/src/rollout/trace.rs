@@ -46,17 +46,14 @@ pub fn caller(rollout: &Rollout) -> Option<SpanRef> {
     SpanRef::parse(&rollout.trace)
 }
 
-/// The rollout's own span.
 pub fn of_rollout(rollout: &Rollout) -> SpanRef {
     named(rollout, "rollout")
 }
 
-/// A member's part of the rollout.
 pub fn of_member(rollout: &Rollout, member: &MemberName) -> SpanRef {
     named(rollout, &format!("member/{member}"))
 }
 
-/// A step, over all its attempts.
 pub fn of_step(rollout: &Rollout, step: StepId) -> SpanRef {
     named(rollout, &format!("step/{step}"))
 }

@@ -15,7 +15,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The part of the state that is about identities.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trust {
     /// Highest number any node ever had, so that none is given twice.
@@ -30,7 +29,6 @@ pub struct Trust {
     pub operators: BTreeMap<ActorName, OperatorRecord>,
     /// Authorities; empty until the first roll-over, then every agent trusts exactly these roots.
     pub authorities: Vec<Authority>,
-    /// A roll-over of the authority that is under way.
     pub roll_over: Option<RollOver>,
     /// Commands up to this feature may be used; 0 counts as [`FEATURE_BASE`].
     pub feature_floor: u32,
@@ -70,9 +68,7 @@ pub struct Authority {
 /// How far a new authority has come.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollOver {
-    /// The new root.
     pub root: Digest,
-    /// The new issuing certificate.
     pub issuing: Digest,
     pub by: String,
     pub stage: RollOverStage,
@@ -92,7 +88,6 @@ pub enum RollOverStage {
 }
 
 impl RollOverStage {
-    /// The word shown to people.
     pub const fn as_str(self) -> &'static str {
         match self {
             RollOverStage::Trust => "trust",
@@ -102,7 +97,6 @@ impl RollOverStage {
     }
 }
 
-/// What an agent says of its certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateReport {
     /// `notAfter`, unix milliseconds.
@@ -129,7 +123,6 @@ pub struct OperatorRecord {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TrustCommand {
-    /// An operator gets a certificate.
     OperatorIssue {
         name: ActorName,
         role: Role,
@@ -137,16 +130,28 @@ pub enum TrustCommand {
         /// Under which issuing certificate.
         issuer: Digest,
     },
-    /// An operator's certificates no longer count.
-    OperatorRevoke { name: ActorName, reason: String },
-    /// A member leaves the group.
-    MemberRemove { member: MemberName, reason: String },
+    OperatorRevoke {
+        name: ActorName,
+        reason: String,
+    },
+    MemberRemove {
+        member: MemberName,
+        reason: String,
+    },
     /// The leader says that a leaving member has neither vote nor log any more.
-    MemberGone { member: MemberName },
+    MemberGone {
+        member: MemberName,
+    },
     /// A member votes beside those the cluster file chooses.
-    AddVoter { member: MemberName },
+    AddVoter {
+        member: MemberName,
+    },
     /// An agent says which certificate it shows.
-    Certificate { member: MemberName, incarnation: Incarnation, report: CertificateReport },
+    Certificate {
+        member: MemberName,
+        incarnation: Incarnation,
+        report: CertificateReport,
+    },
     /// A person introduces a new authority. The key of its issuing certificate never comes here.
     CaRotate {
         /// Roots trusted so far: the group's memory of them is empty before the first roll-over.
@@ -155,14 +160,14 @@ pub enum TrustCommand {
     },
     /// The leader says that every agent is through a stage.
     CaAdvance {
-        /// The stage that begins.
         stage: RollOverStage,
     },
     /// The old roots are dropped.
     CaFinish,
     /// The leader says that every node knows a feature.
-    RaiseFloor { feature: u32 },
-    /// Certificates and links of people.
+    RaiseFloor {
+        feature: u32,
+    },
     People(PeopleCommand),
 }
 
@@ -219,7 +224,6 @@ impl State {
         if needs > has { Err(Rejection::FeatureMissing { needs, has }) } else { Ok(()) }
     }
 
-    /// The number the next enrolled node gets.
     pub fn next_node(&self) -> NodeId {
         let present = self.nodes.values().map(|n| n.id).max().unwrap_or_default();
         NodeId(present.max(self.trust.highest_node).0.saturating_add(1))

@@ -13,7 +13,6 @@ use super::{
 use crate::{plan::Step, time::LogTime};
 use serde::{Deserialize, Serialize};
 
-/// One thing that waits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Why {
     /// What waits: a step, the rollout, a setting.
@@ -22,7 +21,6 @@ pub struct Why {
     pub code: String,
     pub text: String,
     pub since: LogTime,
-    /// Who can end the wait.
     pub owner: Owner,
     /// What to do, in one line.
     pub remedy: String,
@@ -39,7 +37,6 @@ pub struct Why {
 pub enum Owner {
     Person,
     Agent(String),
-    /// The rollout itself: it goes on by itself.
     Rollout,
 }
 

@@ -12,7 +12,6 @@ macro_rules! words {
         impl Word {
             pub const ALL: &'static [Word] = &[$(Word::$variant,)*];
 
-            /// The word as people see it.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Word::$variant => $word,)* }
             }
@@ -33,7 +32,6 @@ impl Word {
 }
 
 words! {
-    /// The rollout halted because an attempt failed.
     StepFailed = "step-failed";
     /// The agent that has a step was not heard of for `lost_after`.
     MemberLost = "member-lost";
@@ -41,19 +39,16 @@ words! {
     UpgraderLost = "upgrader-lost";
     /// An assignment is past its hard deadline and its agent says nothing.
     NoAnswer = "no-answer";
-    /// A setting was given back, but reads differently.
+    /// A setting was reverted, but reads differently.
     RevertDiffers = "owed-differs";
     /// The rollout as a whole stands still until a person decides.
     Halted = "halted";
-    /// A person stopped it at a step boundary.
     Paused = "paused";
     /// Steps before it are not done.
     Order = "order";
     /// Another member passes the serial run.
     Serial = "serial";
-    /// An agent works on it.
     UnderWay = "under-way";
-    /// It can be handed out now.
     Ready = "ready";
     /// Facts that the approval rests on have changed.
     FactsChanged = "facts-changed";
@@ -63,11 +58,11 @@ words! {
     NoExecutor = "no-executor";
     /// No member that may upgrade a database is heard of.
     NoUpgrader = "no-upgrader";
-    /// The step belongs to a grant, and none is open.
+    /// The step belongs to a migration attempt, and none is open.
     NoGrant = "no-grant";
     /// The plan says something that cannot be done.
     BadPlan = "bad-plan";
-    /// The group was recovered without its quorum; everything is looked at anew.
+    /// The group was recovered without its quorum; everything is checked again.
     Recovered = "recovered";
     /// Another group under the same name has acted on a database; one of both is a copy.
     TwinGroup = "twin-group";
@@ -75,15 +70,13 @@ words! {
     CapacityFloor = "capacity-floor";
     /// A restore would give up rows that nobody accepted to lose.
     LossNotAccepted = "loss-not-accepted";
-    /// All is done that may be done, and what was taken is not given back.
+    /// All is done that may be done, and temporary changes remain.
     NotReverted = "still-owed";
     /// Another migration tool holds a lock in a target database.
     ForeignLock = "foreign-lock";
-    /// A machine's clock is off.
     ClockSkew = "clock-skew";
     /// A restart of an agent would end what it started.
     KillMode = "kill-mode";
-    /// A disk has little room left.
     DiskLow = "disk-low";
     /// A member is out of a balancer while no rollout is under way.
     LeftOut = "left-out";
@@ -93,7 +86,7 @@ words! {
     LastLook = "last-look";
     /// Whoever shall be told of something was not reached.
     NoticeFailed = "notice-failed";
-    /// The proven set was put back, and the schema does not read as before the upgrade.
+    /// The verified backup was restored, and the schema does not read as before the upgrade.
     StillTouched = "still-touched";
     /// A member that had passed its health check no longer does.
     MemberFailed = "member-failed";

@@ -22,11 +22,8 @@ pub struct Accounts {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandKind {
-    /// It migrates the database.
     Migration,
-    /// It tells whether the application is ready.
     Health,
-    /// It prints the installed version.
     Version,
     /// It stands in `[trial]`.
     Trial,
@@ -43,7 +40,6 @@ impl Accounts {
         *self == Self::default()
     }
 
-    /// The account that is named for this very kind.
     pub fn named(&self, kind: CommandKind) -> &str {
         match kind {
             CommandKind::Migration => &self.migration,

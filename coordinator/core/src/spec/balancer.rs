@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 pub struct BalancerSpec {
     #[serde(flatten)]
     pub kind: BalancerKind,
-    /// The server name of each member.
     pub servers: BTreeMap<MemberName, String>,
     /// The server that answers users while no member does; absent: nobody answers them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -22,7 +21,8 @@ pub struct BalancerSpec {
     pub hold_if_prepared: bool,
     /// How long a drain waits for zero sessions before it is taken out all the same.
     pub drain_wait: Millis,
-    /// Whether a proven member gets users before a check of HAProxy has reached it.
+    /// Whether a member that has passed its health check gets users before a check of HAProxy has
+    /// reached it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub admit_at_once: bool,
     /// Who may act on it, in this order; empty: every voter.
@@ -50,7 +50,6 @@ pub enum BalancerKind {
     Haproxy {
         /// `tcp://host:port` or `unix:/path` of it.
         socket: String,
-        /// The backend the members' servers are in.
         backend: String,
     },
     /// Any other balancer, by a program of the site; what it has to do is in `docs/how-to/balancers.md`.
@@ -60,7 +59,6 @@ pub enum BalancerKind {
     },
     /// Open-source nginx on the executor's host.
     Nginx {
-        /// The upstream the members' servers are in.
         upstream: String,
         /// nginx and its options; empty: `nginx`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -89,7 +87,6 @@ pub enum BalancerKind {
     },
     /// Apache httpd's mod_proxy_balancer.
     Apache {
-        /// The URL of its balancer-manager.
         manager: String,
         /// The balancer that the members' workers are in, without `balancer://`.
         balancer: String,

@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClusterSpec {
     pub cluster: ClusterName,
-    /// The profile that knows the product.
     pub profile: ProfileName,
     pub voters: Voters,
     pub members: BTreeMap<MemberName, MemberSpec>,
@@ -24,10 +23,8 @@ pub struct ClusterSpec {
     /// When rollouts may work; absent: at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Window>,
-    /// Whom to tell of what.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notify: Vec<Notify>,
-    /// Which account runs which command.
     #[serde(default, skip_serializing_if = "super::Accounts::is_empty")]
     pub accounts: super::Accounts,
     /// What trials have in their sandbox.
@@ -68,7 +65,6 @@ impl ClusterSpec {
     }
 }
 
-/// One member or witness.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MemberSpec {
     /// `host:port` of its agent.
@@ -93,11 +89,10 @@ pub enum Voters {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnUpgraderLoss {
-    /// Halt and ask.
     Halt,
     /// A further attempt, if the database is found unmodified and the migrating node is verified to be locked out.
     RegrantIfUntouched,
-    /// Restore the proven backup, then a further grant; needs an approver.
+    /// Restore the verified backup, then a further migration attempt; needs an approver.
     RestoreAndRegrant,
 }
 
@@ -185,7 +180,6 @@ pub struct DatabaseSpec {
     pub access: Access,
     /// Where backup sets are kept, on the executor's host.
     pub backups: String,
-    /// What a set is.
     #[serde(rename = "way_back", default, skip_serializing_if = "BackupMethod::is_dump")]
     pub backup_method: BackupMethod,
     /// PostgreSQL: tables that are dumped and restored at once; absent: a dump is one file, made by one session.
@@ -199,7 +193,7 @@ pub struct DatabaseSpec {
     pub accept_differences: Vec<String>,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
-    /// Who accepts that nothing was proven on a real server of this engine, and why; empty for engines that were.
+    /// Who accepts that nothing was tested on a real server of this engine, and why; empty for engines that were.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unproven: String,
 }
@@ -266,11 +260,10 @@ impl Access {
     }
 }
 
-/// What a database is brought back by.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupMethod {
-    /// A dump on the executor's host, proven by a restore.
+    /// A dump on the executor's host, verified by a restore.
     #[default]
     Dump,
     /// PostgreSQL: a copy that the server makes of the closed database's files, beside it.
@@ -309,7 +302,7 @@ impl BackupMethod {
 pub enum LockoutMethod {
     /// A temporary login per migration attempt, every other login disabled, sessions killed.
     Login,
-    /// SQLite: each grant gets a file of its own, the earlier one is renamed.
+    /// SQLite: each migration attempt gets a file of its own, the earlier one is renamed.
     PathPerEpoch,
 }
 
@@ -351,7 +344,6 @@ pub struct AdminLogin {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretRef(pub String);
 
-/// A declared principal whose session is tolerated.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Infrastructure {
     pub login: String,
@@ -361,12 +353,10 @@ pub struct Infrastructure {
     pub program: String,
 }
 
-/// A value of `[parameters]`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Parameter {
     Text(String),
-    /// A list of texts, such as an argument vector.
     List(Vec<String>),
     Number(i64),
     Flag(bool),

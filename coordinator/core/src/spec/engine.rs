@@ -45,12 +45,9 @@ pub enum BackupMethodKind {
 /// What Lockkeeper can do with an engine. It has no default, so a new engine must answer every question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Capabilities {
-    /// Its name in cluster files and profiles.
     pub key: &'static str,
-    /// Its name for people.
     pub title: &'static str,
     pub instances: Instances,
-    /// How clients are locked out.
     pub lockout: LockoutMethod,
     /// What `way_back` may say; empty if there is no choice.
     pub backup_methods: &'static [(&'static str, BackupMethodKind)],
@@ -74,7 +71,6 @@ pub struct Capabilities {
     pub first_start_can_stay: bool,
     /// Whether logins change in one transaction with the fencing table.
     pub transactional_fencing: bool,
-    /// Whether the application's login can be declared.
     pub application_login: bool,
     /// Whether its poolers can.
     pub poolers: bool,
@@ -86,7 +82,6 @@ pub struct Capabilities {
     pub sysadmin: bool,
     /// Whether the application's login can be locked out although it is a superuser.
     pub superuser_application: bool,
-    /// Whether a server can be addressed as `HOST\NAME`.
     pub named_instances: bool,
     /// Whether passwords can be read on the way unless connections are encrypted.
     pub needs_tls: bool,
@@ -234,7 +229,6 @@ impl Engine {
         !matches!(self.capabilities().instances, Instances::Directory)
     }
 
-    /// Each with its name in cluster files and profiles.
     pub fn by_key() -> [(&'static str, Self); Self::ALL.len()] {
         Self::ALL.map(|engine| (engine.capabilities().key, engine))
     }

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 /// How requests are held during an outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    /// For how long.
     pub budget: Millis,
     /// How many of them a member gets at a time when they are released.
     pub pace: u32,

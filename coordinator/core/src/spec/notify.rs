@@ -4,7 +4,6 @@ use super::cluster::SecretRef;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt};
 
-/// What people may want to be told of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NoticeKind {
@@ -22,7 +21,6 @@ pub enum NoticeKind {
 }
 
 impl NoticeKind {
-    /// Every kind that `on` can name, with its word.
     pub const WORDS: [(&'static str, NoticeKind); 5] = [
         ("halt", NoticeKind::Halt),
         ("hold", NoticeKind::Hold),
@@ -55,7 +53,6 @@ impl fmt::Display for NoticeKind {
 pub struct Notify {
     pub on: BTreeSet<NoticeKind>,
     pub to: Receiver,
-    /// How its server is reached.
     #[serde(default, skip_serializing_if = "NoticeRoute::is_default")]
     pub route: NoticeRoute,
 }
@@ -87,7 +84,6 @@ pub enum Receiver {
     Mail(Mail),
 }
 
-/// Which JSON a chat takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ChatFormat {
@@ -99,7 +95,6 @@ pub enum ChatFormat {
 }
 
 impl ChatFormat {
-    /// Every format with its word.
     pub const WORDS: [(&'static str, ChatFormat); 3] =
         [("slack", ChatFormat::Slack), ("teams", ChatFormat::Teams), ("matrix", ChatFormat::Matrix)];
 }
@@ -139,7 +134,6 @@ impl Mail {
     }
 }
 
-/// How the connection to a mail server is encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MailTls {
@@ -153,7 +147,6 @@ pub enum MailTls {
 }
 
 impl MailTls {
-    /// Every mode with its word.
     pub const WORDS: [(&'static str, MailTls); 4] = [
         ("opportunistic", MailTls::Opportunistic),
         ("starttls", MailTls::Starttls),
@@ -161,7 +154,6 @@ impl MailTls {
         ("none", MailTls::None),
     ];
 
-    /// Whether the server must show a trusted certificate.
     pub const fn verifies(self) -> bool {
         matches!(self, MailTls::Starttls | MailTls::Implicit)
     }

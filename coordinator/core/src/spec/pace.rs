@@ -11,7 +11,6 @@ const SOON: Millis = Millis::from_secs(6);
 /// Silence for so many windows is taken for long polls, not for a slow start.
 const SILENT_WINDOWS: u32 = 3;
 
-/// The pace of one release of held requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
     pub at_a_time: u64,
@@ -31,7 +30,6 @@ impl Pace {
     /// Far above what a balancer holds.
     const MAX: u64 = 1 << 19;
 
-    /// Begins with so many requests at a time.
     pub fn new(at_a_time: u32) -> Self {
         Self {
             at_a_time: at_a_time.into(),

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 pub struct RebootSettings {
     /// Runs before the reboot; empty: nothing does.
     pub patch: Vec<String>,
-    /// Reboots the host.
     pub command: Vec<String>,
     /// The limit of the patch, and of the reboot.
     pub timeout: Millis,

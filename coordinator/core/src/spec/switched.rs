@@ -18,7 +18,6 @@ pub struct Switched {
     pub replicas: Vec<String>,
 }
 
-/// A database that publishes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publisher {
     /// The directory with `off.sql` and `on.sql`, on every executor.
@@ -38,15 +37,11 @@ pub struct Subscriber {
     pub tls: Option<DatabaseTls>,
 }
 
-/// One of these things.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServerSetting {
-    /// See [`Switched::jobs`].
     AgentJobs,
-    /// See [`Switched::replication`].
     Publications,
-    /// See [`Switched::replicas`].
     AvailabilityGroup,
 }
 
@@ -58,7 +53,6 @@ impl ServerSetting {
     /// Its value during a rollout.
     pub const OFF: &'static str = "off";
 
-    /// Its name as a setting.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::AgentJobs => "agent-jobs",
@@ -73,7 +67,6 @@ impl Switched {
         *self == Self::default()
     }
 
-    /// Whether a rollout switches this.
     pub fn has(&self, setting: ServerSetting) -> bool {
         match setting {
             ServerSetting::AgentJobs => self.jobs,

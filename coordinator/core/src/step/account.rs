@@ -3,12 +3,10 @@
 use crate::{ids::Digest, step::action::CommandSpec};
 use serde::{Deserialize, Serialize};
 
-/// The question about one command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountQuery {
     /// Tells the command from others.
     pub id: String,
-    /// What it is run for.
     pub purpose: String,
     /// With the paths at which its files are now.
     pub command: CommandSpec,
@@ -35,7 +33,6 @@ pub struct SeenAccount {
     pub query: AccountQuery,
     /// The account's name, or else its number.
     pub user: String,
-    /// Whether that is root.
     pub is_root: bool,
     /// The path that another account can change.
     pub writable: Option<String>,

@@ -33,11 +33,10 @@ pub enum Action {
     Admit(BalancerServer),
     StopService(ServiceAction),
     StartService(ServiceAction),
-    /// Prove by the session list that nobody can write.
+    /// Verify by the session list that nobody can write.
     ProveNoWriters(DatabaseAction),
-    /// Take a backup set.
     Backup(DatabaseAction),
-    /// Prove the set by restoring it beside and comparing catalog and data.
+    /// Verify the backup by restoring it beside the database and comparing catalog and data.
     ProveBackup(DatabaseAction),
     /// Keep every principal out of the database.
     #[serde(rename = "shut-door")]
@@ -48,20 +47,21 @@ pub enum Action {
     /// Admit the migrating node, and nobody else.
     #[serde(rename = "admit-holder")]
     AdmitMigration(DatabaseAction),
-    /// Run the one upgrade attempt this grant allows.
+    /// Run the migration, once per attempt.
     UpgradeDatabase(UpgradeDatabase),
     /// Revoke the migrating node's access, and verify that.
     CloseGrant(DatabaseAction),
-    /// Give back the ways in that `LockOut` took.
+    /// Restore the access that `LockOut` revoked.
     #[serde(rename = "open-door")]
     Unlock(DatabaseAction),
-    /// Prove a member by probes that hold for a while.
+    /// A health check: probes that must pass for a while.
     Prove(Prove),
-    /// Run a command of the profile.
     Run(RunCommand),
-    /// Restore the proven set beside, prove it against the set, swap names; the failed database is kept.
+    /// Restore the verified backup beside the database, compare it with the backup, swap names; the
+    /// failed database is kept.
     RestoreDatabase(DatabaseAction),
-    /// Prove that the schema is already what the new version brings, so that nobody upgrades it again.
+    /// Verify that the schema is already what the new version brings, so that nobody upgrades it
+    /// again.
     #[serde(rename = "judge-schema")]
     CheckSchema(CheckSchema),
     /// Let the balancer's own server answer users while no member does.
@@ -143,13 +143,11 @@ pub struct SwitchRelease {
     pub release: Option<Box<Release>>,
 }
 
-/// One member's server in one balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BalancerServer {
     /// Which balancer; its socket is in the plan's targets.
     pub balancer: BalancerName,
     pub member: MemberName,
-    /// The server's name in the backend.
     pub server: String,
     /// How long a drain waits for zero sessions before it ends them.
     pub wait: Millis,
@@ -159,7 +157,6 @@ pub struct BalancerServer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceServer {
     pub balancer: BalancerName,
-    /// The server's name in the backend.
     pub server: String,
 }
 
@@ -190,15 +187,13 @@ pub enum ServiceSpec {
         start: CommandSpec,
         /// Stops and returns.
         stop: CommandSpec,
-        /// Looks.
         status: CommandSpec,
-        /// A log of the application, for proofs that read what it says from its start on; empty: none.
+        /// A log of the application, for checks that read what it says from its start on; empty: none.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         log: String,
     },
     /// Windows keeps it, and its own tools work it.
     Windows(WindowsService),
-    /// Services and timers of systemd.
     Systemd {
         /// Their full names, in the order in which they start.
         units: Vec<String>,
@@ -246,9 +241,7 @@ pub struct DatabaseAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeDatabase {
     pub database: DatabaseName,
-    /// The vendor's tool.
     pub command: CommandSpec,
-    /// How the tool is told its login.
     pub credential: CredentialDelivery,
     /// What the schema says before and after, by this query.
     pub schema: SchemaProbe,
@@ -272,7 +265,6 @@ pub struct Until {
     pub probes: Vec<Probe>,
     /// They must pass without a break for this long.
     pub settle: Millis,
-    /// How often they are tried.
     pub interval: Millis,
     /// How long after SIGTERM until SIGKILL.
     pub stop_wait: Millis,
@@ -284,13 +276,11 @@ pub struct Until {
 }
 
 impl UpgradeDatabase {
-    /// See [`Until::stays`].
     pub fn stays(&self) -> bool {
         self.until.as_ref().is_some_and(|until| until.stays)
     }
 }
 
-/// How the upgrade tool is told its temporary login.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum CredentialDelivery {
@@ -298,7 +288,8 @@ pub enum CredentialDelivery {
     None,
     /// In the environment: name of variable -> text with `{credential.*}` placeholders.
     Environment { variables: BTreeMap<String, String> },
-    /// In a file made from a template, mode 0600, removed when the grant is closed; `{credential.file}` is its path.
+    /// In a file made from a template, mode 0600, removed when the migration attempt is closed; `{credential.file}`
+    /// is its path.
     FileTemplate {
         /// The template on the migrating node's disk, with `{credential.user}` and `{credential.password}`.
         template: String,
@@ -333,7 +324,8 @@ pub struct SchemaProbe {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckSchema {
     pub database: DatabaseName,
-    /// Proven only by the value after the upgrade; a value before it is not known and not asked for.
+    /// Verified only by the value after the upgrade; a value before it is not known and not asked
+    /// for.
     pub schema: SchemaProbe,
 }
 
@@ -343,7 +335,6 @@ pub struct Prove {
     pub probes: Vec<Probe>,
     /// They must pass without a break for this long.
     pub settle: Millis,
-    /// How often they are tried.
     pub interval: Millis,
     /// What a person does to make them pass, line by line; empty: nobody needs to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -353,7 +344,7 @@ pub struct Prove {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCommand {
     pub command: CommandSpec,
-    /// Proves that it was done; asked before (already done?) and after.
+    /// Verifies that it was done; asked before (already done?) and after.
     pub done: Vec<Probe>,
     /// For a command that would go on serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -364,7 +355,7 @@ pub struct RunCommand {
 }
 
 impl RunCommand {
-    /// Whether the command is its own proof: it looks at something and changes nothing.
+    /// Whether the command is itself the check: it only reads.
     pub fn only_looks(&self) -> bool {
         matches!(self.done.as_slice(), [Probe::Command { command, .. }] if *command == self.command)
     }
@@ -376,7 +367,6 @@ pub struct CopyFiles {
     pub database: DatabaseName,
     /// Name of the backup set that is taken of it in the same pause.
     pub set: String,
-    /// The directory that is read.
     pub from: String,
     /// The directory that is made; never one that is in use.
     pub to: String,
@@ -387,7 +377,6 @@ pub struct CopyFiles {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CleanUp {
-    /// The directory that goes.
     pub directory: String,
     /// What its host must find there; anything else stays.
     pub holds: Leftover,
@@ -397,8 +386,9 @@ pub struct CleanUp {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Leftover {
-    /// A release that was staged.
-    Release { version: Version },
+    Release {
+        version: Version,
+    },
     /// Files that all members shared.
     Files {
         /// The backup set they were copied with.
@@ -411,7 +401,9 @@ pub enum Leftover {
         rollout: RolloutId,
     },
     /// What was written of a backup set that failed.
-    UnfinishedBackup { set: String },
+    UnfinishedBackup {
+        set: String,
+    },
     /// The database that a restore has put aside. [`CleanUp::directory`] only names it.
     Database {
         /// The backup set that took its place.

@@ -33,7 +33,6 @@ pub struct Assembly {
 /// What the new release gets at one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Take {
-    /// No file.
     Nothing,
     /// The file of the release in use.
     Site,

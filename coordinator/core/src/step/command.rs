@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 /// A command as an argument vector; a shell only when `shell` says so.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandSpec {
-    /// Program and arguments.
     pub argv: Vec<String>,
-    /// Additional environment.
     pub env: BTreeMap<String, String>,
     /// Working directory, empty for `/`.
     pub dir: String,
@@ -17,7 +15,6 @@ pub struct CommandSpec {
     pub shell: bool,
     /// Ended (and failed) after this long.
     pub timeout: Millis,
-    /// Exit codes that mean success.
     pub success: Vec<i32>,
     /// Codes of an installer that mean success and that its machine has to be restarted. Of these and of `busy` only the last
     /// 8 bits are compared, because no more of an exit code of Windows arrives here.
@@ -37,7 +34,6 @@ pub struct CommandSpec {
 }
 
 impl CommandSpec {
-    /// A program with arguments and nothing else.
     pub fn plain(argv: Vec<String>, timeout: Millis) -> Self {
         let (env, dir, restart, busy, unit, user) = Default::default();
         let on_agent_loss = OnAgentLoss::Kill;

@@ -7,10 +7,8 @@ use super::{StepValue, action::SchemaProbe};
 use crate::ids::DatabaseName;
 use std::collections::BTreeMap;
 
-/// How every fingerprint begins.
 pub const PREFIX: &str = "catalog:";
 
-/// Whether a schema version is a fingerprint.
 pub fn is_fingerprint(version: &str) -> bool {
     version.starts_with(PREFIX)
 }

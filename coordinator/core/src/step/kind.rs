@@ -28,7 +28,6 @@ macro_rules! kinds {
                 match self { $(ActionKind::$kind => $word,)* }
             }
 
-            /// What holds for every action of this kind.
             pub const fn properties(self) -> Properties {
                 match self {
                     $(ActionKind::$kind => Properties {
@@ -48,7 +47,6 @@ macro_rules! kinds {
                 match self { $(Action::$kind(_) => ActionKind::$kind,)* }
             }
 
-            /// What must hold when its step begins.
             pub fn preconditions(&self) -> Vec<Precondition> {
                 match self { $(Action::$kind($step) => $needs,)* }
             }
@@ -210,7 +208,6 @@ kinds! {
 }
 
 impl ActionKind {
-    /// Whether it is about a setting of a profile.
     pub const fn is_about_setting(self) -> bool {
         matches!(self, ActionKind::ChangeSetting | ActionKind::RestoreSetting | ActionKind::KeepSetting)
     }

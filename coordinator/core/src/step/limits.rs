@@ -9,8 +9,8 @@ pub const STEPS_MAX: usize = 20_000;
 /// The largest plan file read, in bytes. A plan of a thousand members takes about 12 MB.
 pub const PLAN_FILE_MAX: usize = 64 << 20;
 
-/// Grants given by the plan's policy in a row, without a person. Whoever loses three upgraders one after another has
-/// something that no fourth one mends.
+/// Migration attempts in a row that the plan's policy starts without a person. After three lost upgraders, a fourth
+/// will not help.
 pub const REGRANTS_MAX: u32 = 3;
 
 /// A command that says no limit: long enough for a service's start script, short enough to be noticed during an upgrade.
@@ -25,11 +25,11 @@ pub const DRAIN_MARGIN: Millis = Millis::from_secs(60);
 /// What a drain gets beyond that where the balancer must reload, or notice failing checks.
 pub const NOTICE_MARGIN: Millis = Millis::from_secs(300);
 
-/// How long a start and a proof take beyond the settle time, for the forecast.
+/// How long a start and a health check take beyond the settle time, for the forecast.
 pub const PROOF_ESTIMATE: Millis = Millis::from_secs(4);
 
-/// The time in which a person is waited for does not count. What they did may be undone again before it is proven, and nothing is
-/// gained by giving up on them before the next day.
+/// The time in which a person is waited for does not count. What they did may be undone again before it is verified, and nothing
+/// is gained by giving up on them before the next day.
 pub const BY_HAND: Deadline =
     Deadline { soft: Millis::from_secs(30 * MINUTE), hard: Millis::from_secs(24 * HOUR) };
 

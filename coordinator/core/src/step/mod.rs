@@ -35,7 +35,6 @@ pub struct Step {
     pub id: StepId,
     /// The profile's stage it came from; steps of one stage are shown as one line.
     pub stage: String,
-    /// Before, in or after the outage.
     pub phase: Phase,
     pub action: Action,
     pub target: Target,
@@ -50,14 +49,15 @@ pub struct Step {
     pub after_any: Vec<StepId>,
     /// Steps of one serial run: members go one after another, each through all its steps of the run.
     pub serial: Option<Serial>,
-    /// The grant this step belongs to; its steps carry the grant's token and are tried again together.
+    /// The migration attempt this step belongs to; its steps carry its token and are tried again
+    /// together.
     pub grant: Option<DatabaseName>,
     /// Its assignment is the point of no return.
     pub irreversible: bool,
-    /// What this step changes and must be given back.
+    /// The temporary change that this step makes.
     #[serde(rename = "owes")]
     pub makes_change: Option<ChangeKey>,
-    /// What this step gives back.
+    /// What this step reverts.
     pub settles: Option<ChangeKey>,
     /// In a rollback: runs while this change is unreverted, whatever the step itself reverts.
     #[serde(rename = "while_owed", default, skip_serializing_if = "Option::is_none")]
@@ -68,13 +68,12 @@ pub struct Step {
     pub ends_stay: bool,
     /// Limits on the executing agent's boot clock.
     pub deadline: Deadline,
-    /// How long it should take.
     pub estimate: Millis,
     /// Product facts it rests on (`A-36`).
     pub facts: Vec<String>,
     /// How it is undone, for people.
     pub undo: String,
-    /// What it is about, for people, where its action does not tell: a proof or a command of the profile.
+    /// What it is about, for people, where its action does not tell: a check or a command of the profile.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
 }
@@ -82,15 +81,13 @@ pub struct Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
-    /// To the new version.
     Forward,
     /// Back, before the point of no return.
     Undo,
-    /// Back after it, by the proven set.
+    /// Back after it, by the verified backup.
     Restore,
 }
 
-/// Where a step stands relative to the outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
@@ -98,11 +95,10 @@ pub enum Phase {
     Before,
     /// From the first drain to the first admission.
     Outage,
-    /// Users are served by the members that are proven.
+    /// Users are served by the members that have passed their health checks.
     After,
 }
 
-/// What a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
@@ -155,7 +151,7 @@ impl Step {
         matches!(&self.action, Action::UpgradeDatabase(upgrade) if upgrade.schema.may_stay)
     }
 
-    /// What a person does before it is proven, line by line.
+    /// What a person does before it is verified, line by line.
     pub fn by_hand(&self) -> &[String] {
         if let Action::Prove(prove) = &self.action { &prove.by_hand } else { &[] }
     }
@@ -218,7 +214,7 @@ pub struct Serial {
     pub together: bool,
 }
 
-/// Names one setting that is changed and must be given back, such as `front/n1`.
+/// Names one setting that is changed and must be reverted, such as `front/n1`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChangeKey(pub String);
 
@@ -228,7 +224,6 @@ impl fmt::Display for ChangeKey {
     }
 }
 
-/// Limits of one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deadline {
     /// Past it people are told.

@@ -40,9 +40,7 @@ pub enum Precondition {
 pub enum HostCondition {
     /// The system would start this program.
     Program(String),
-    /// This directory exists.
     Directory(String),
-    /// This file exists.
     File(String),
     /// This is a link, or nothing is there.
     Link(String),

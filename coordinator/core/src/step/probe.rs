@@ -5,11 +5,9 @@ use crate::{ids::DatabaseName, time::Millis};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One positive proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "probe", rename_all = "kebab-case")]
 pub enum Probe {
-    /// An HTTP answer.
     Http {
         /// `http://` or `https://` URL.
         url: String,
@@ -26,7 +24,6 @@ pub enum Probe {
         #[serde(default, skip_serializing_if = "Https::is_default")]
         https: Https,
     },
-    /// A TCP connect that is accepted.
     Tcp {
         /// `host:port`.
         address: String,

@@ -5,9 +5,7 @@ use crate::time::Millis;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Properties {
-    /// Who carries it out.
     pub by: Performer,
-    /// Who puts it into a plan.
     pub placed_by: PlacedBy,
     /// Whether a finished step is done again after `lockkeeper recover`.
     pub after_recovery: AfterRecovery,
@@ -37,7 +35,6 @@ pub enum Performer {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlacedBy {
-    /// A profile names it.
     Profile,
     /// No profile may: leaving it out or moving it would break a migration attempt or the order of a restore.
     Planner,

@@ -15,9 +15,7 @@ pub struct Release {
     pub kind: ReleaseKind,
     /// Lockkeeper's own directory, with a subdirectory for each version that it keeps.
     pub store: String,
-    /// The version to install.
     pub version: Version,
-    /// The version that it takes the place of.
     pub replaces: Version,
 }
 
@@ -34,7 +32,6 @@ pub enum ReleaseKind {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct InPlace {
-    /// The installation.
     pub path: String,
     /// Upgrades what is at `path`. It is given a copy there.
     pub install: Vec<String>,
@@ -84,7 +81,6 @@ impl ReleaseKind {
 }
 
 impl Release {
-    /// The Compose project that runs it, if one does.
     pub const fn project(&self) -> Option<&Project> {
         match &self.kind {
             ReleaseKind::Image(image) => image.compose.as_ref(),
@@ -92,7 +88,6 @@ impl Release {
         }
     }
 
-    /// What staging it does, for people.
     pub fn staging(&self) -> String {
         let Self { version, replaces, .. } = self;
         match &self.kind {

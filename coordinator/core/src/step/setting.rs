@@ -19,7 +19,7 @@ pub struct Setting {
     pub write: CommandSpec,
     /// What it is while the rollout lasts.
     pub value: String,
-    /// What it was before, where nobody had to read it; empty: only what was captured is given back.
+    /// What it was before, where nobody had to read it; empty: only what was captured is restored.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub before: String,
     /// What a person does while `write` waits for it, line by line; empty: nobody needs to.
@@ -37,6 +37,5 @@ pub struct Setting {
 pub struct BuiltInSetting {
     pub database: DatabaseName,
     pub setting: ServerSetting,
-    /// The application's version when it is back.
     pub version: Version,
 }

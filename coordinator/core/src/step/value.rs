@@ -9,15 +9,14 @@ pub enum StepValue {
     Path,
     /// What the server checks the migrating node's secret by.
     Verifier,
-    /// The migrating node's login.
     Login,
     /// Directory of the backup set.
     BackupSet,
-    /// Digest of the set's manifest.
+    /// Digest of the backup's manifest.
     BackupDigest,
-    /// Where the database's writes stood when the set was taken.
+    /// Where the database's writes stood when the backup was taken.
     BackupMark,
-    /// The database on the server that holds the set's rows; empty if its directory does.
+    /// The database on the server that holds the backup's rows; empty if its directory does.
     BackupCopy,
     /// Input: the copies of earlier backups that have no dump yet, with spaces between them.
     UndumpedCopies,
@@ -39,8 +38,8 @@ pub enum StepValue {
     Loss,
     /// The same without the exempt tables.
     LossNotExempt,
-    /// The schema's version after a closed grant or a restore; followed by the reason where it reads as before or as finished and
-    /// is not.
+    /// The schema's version after a closed migration attempt or a restore; followed by the reason where it reads as before or as
+    /// finished and is not.
     SchemaFound,
     /// How the plan asks for the schema's version.
     SchemaQuery,
@@ -56,7 +55,7 @@ pub enum StepValue {
     CatalogMigrated,
     /// The unit in which a first start runs on after its upgrade.
     StayUnit,
-    /// The login that such a first start has kept although its grant is closed.
+    /// The login that such a first start has kept although its migration attempt is closed.
     StayLogin,
     /// The member whose `start-service` found it running, and started nothing.
     StayMember,

@@ -19,12 +19,6 @@ pub enum StoredError {
     Empty,
     #[error("LK3202: format version {found}, this release supports up to {known}")]
     Version { found: u8, known: u8 },
-    /// The bytes do not decode.
     #[error("LK3203: {what} does not decode: {detail}")]
-    Malformed {
-        /// What kind of bytes.
-        what: &'static str,
-        /// The decoder's words.
-        detail: String,
-    },
+    Malformed { what: &'static str, detail: String },
 }

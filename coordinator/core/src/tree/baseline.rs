@@ -16,9 +16,7 @@ pub struct Baseline {
 /// What the install command has done to a copy of the installation.
 #[derive(Debug, Clone, Copy)]
 pub struct InstallEffect<'a> {
-    /// The copy before the command.
     pub before: &'a Tree,
-    /// The copy after it.
     pub after: &'a Tree,
     /// The paths that it wrote, even with the content that they had.
     pub written: &'a BTreeSet<Name>,
@@ -36,7 +34,6 @@ pub struct Unshipped {
 }
 
 impl InstallEffect<'_> {
-    /// The files that were there, and were written again.
     fn rewritten(&self) -> impl Iterator<Item = &Name> {
         let was_file = |path: &&Name| self.before.get(*path).is_some_and(|entry| !entry.is_directory());
         self.written.iter().filter(was_file).filter(|path| !name::is_by_product(path))

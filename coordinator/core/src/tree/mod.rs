@@ -38,7 +38,6 @@ pub enum Content {
     Special,
 }
 
-/// One file, directory or link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeEntry {
     pub content: Content,
@@ -46,7 +45,6 @@ pub struct TreeEntry {
     pub owner: u32,
     /// Its group's number.
     pub group: u32,
-    /// Permission bits.
     pub mode: u32,
     /// Extended attributes, which include ACLs and capabilities.
     pub attributes: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -67,13 +65,11 @@ pub struct Edit {
     pub new: Option<TreeEntry>,
 }
 
-/// What an entry holds, if there is one.
 pub fn content(entry: Option<&TreeEntry>) -> Option<&Content> {
     entry.map(|entry| &entry.content)
 }
 
 impl Edit {
-    /// Whether it holds something else afterwards.
     pub fn changes_content(&self) -> bool {
         content(self.old.as_ref()) != content(self.new.as_ref())
     }
@@ -96,7 +92,6 @@ impl Edit {
     }
 }
 
-/// The change that leads from one tree to another.
 pub fn diff(old: &Tree, new: &Tree) -> TreeChange {
     let mut change = TreeChange::new();
     for path in old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)) {
@@ -110,7 +105,6 @@ pub fn diff(old: &Tree, new: &Tree) -> TreeChange {
     change
 }
 
-/// The change that takes this one back.
 pub fn inverse(change: TreeChange) -> TreeChange {
     change.into_iter().map(|(path, Edit { old, new })| (path, Edit { old: new, new: old })).collect()
 }

@@ -15,7 +15,6 @@ pub fn split(path: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((parts.next().unwrap_or_default(), last))
 }
 
-/// A path below a directory.
 pub fn join(directory: &[u8], below: &[u8]) -> Name {
     let separator: &[u8] = if directory.is_empty() || below.is_empty() { b"" } else { b"/" };
     [directory, separator, below].concat()

@@ -23,7 +23,7 @@ const BEFORE: [(&str, u8, u8); 13] = [
     ("eap", 1, 3),
 ];
 
-/// Words of what comes after a release and mends it.
+/// Words for a fix that follows a release.
 const AFTER: [&str; 26] = [
     "sp",
     "su",
@@ -68,11 +68,10 @@ enum Part<'a> {
     Number(&'a str, bool),
     /// Stages before the release.
     Before(&'a str, u8, u8),
-    /// Mends the release.
+    /// A fix that follows the release.
     After(&'a str),
     /// A single letter behind a number, as in `1.1.1k`.
     Letter(&'a str),
-    /// Anything else.
     Word(&'a str),
 }
 

@@ -38,9 +38,6 @@ pub fn audit(state: &State, stamp: Stamp, trail: &Trail) -> AuditView {
 
 impl AuditView {
     /// Follows the entries from their anchor to the head.
-    ///
-    /// # Errors
-    /// Where the chain breaks.
     pub fn verify(&self) -> Result<(), Break> {
         let mut chain = Chain::after(self.after.clone());
         for entry in &self.entries {
@@ -49,7 +46,6 @@ impl AuditView {
         chain.ends_at(&self.head)
     }
 
-    /// The same entries as a trail.
     pub fn trail(&self) -> Trail {
         let mut trail = Trail::begin(self.after.clone());
         for entry in &self.entries {

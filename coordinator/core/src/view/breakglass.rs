@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 /// Who knows the vendors' commands.
 pub trait Hands {
-    /// Lines that do an action; with the captured value to give back, if it settles something.
+    /// Lines that do an action; with the captured value to restore, if it settles something.
     fn act(&self, plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String>;
     /// Lines that lock the migrating node out.
     fn lock_out_migration(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String>;
@@ -61,7 +61,6 @@ pub struct RolloutSheet {
     pub plan: String,
     pub from: String,
     pub to: String,
-    /// As in `status`.
     pub state: RolloutState,
     /// Settled steps of the present direction.
     pub done: u32,
@@ -71,9 +70,9 @@ pub struct RolloutSheet {
     pub point_of_no_return: Option<u64>,
     /// Steps that agents had: their effects may still run on those hosts.
     pub current: Vec<CurrentView>,
-    /// The latest grant of each database.
+    /// The latest migration attempt of each database.
     pub grants: Vec<GrantSheet>,
-    /// Everything that may have to be given back.
+    /// Everything that may have to be reverted.
     #[serde(rename = "owed")]
     pub temporary_changes: Vec<ChangeSheet>,
     /// The rollback, in order. After the point of no return only after a restore of the whole backup.
@@ -86,7 +85,6 @@ pub struct RolloutSheet {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantSheet {
     pub database: String,
-    /// The migrating node.
     pub member: String,
     pub token: String,
     /// `open`, `closing`, `closed`.
@@ -95,7 +93,6 @@ pub struct GrantSheet {
     pub hold_out: Vec<String>,
 }
 
-/// One temporary change that may have to be reverted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSheet {
     pub key: String,
@@ -105,7 +102,7 @@ pub struct ChangeSheet {
     pub step: u32,
     /// Since when, unix ms.
     pub since: u64,
-    /// `owed`; `perhaps` if this node cannot know whether it was changed or given back: look before you act.
+    /// `owed`; `perhaps` if this node cannot know whether it was changed or reverted: look before you act.
     pub state: ChangeState,
 }
 
@@ -113,11 +110,9 @@ pub struct ChangeSheet {
 pub struct HandStep {
     /// The plan's number.
     pub step: u32,
-    /// What, as in the plan.
     pub what: String,
     /// On whose host.
     pub on: String,
-    /// The temporary change that it reverts.
     pub settles: Option<String>,
     /// For a shell there.
     pub lines: Vec<String>,
@@ -132,7 +127,7 @@ pub struct BackupSheet {
     pub on: String,
     /// BLAKE3 of its manifest.
     pub digest: String,
-    /// What proved that it can be restored; empty: it is not proven.
+    /// The evidence that it can be restored; empty: it is not verified.
     pub proof: String,
     /// Restores it.
     pub lines: Vec<String>,
@@ -206,7 +201,8 @@ fn sheet(known: KnownLog<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSh
     }
 }
 
-/// The upgrade whose first start may still be in service, with its database and its grant.
+/// The upgrade whose first start may still be in service, with its database and its migration
+/// attempt.
 fn stay(rollout: &Rollout) -> Option<(StepId, &DatabaseName, &Grant)> {
     rollout.plan.steps.iter().find_map(|step| match &step.action {
         Action::UpgradeDatabase(upgrade) if upgrade.stays() && rollout.is_tried(step.id) => {

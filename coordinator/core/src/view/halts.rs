@@ -7,7 +7,6 @@ use crate::rollout::{
 };
 use serde::{Deserialize, Serialize};
 
-/// One entry of `halts` in `history --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HaltView {
     /// When it began, log time.

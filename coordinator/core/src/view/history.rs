@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 pub struct HistoryView {
     #[serde(flatten)]
     pub stamp: Stamp,
-    /// Rollouts with their events.
     pub rollouts: Vec<HistoryRollout>,
 }
 
@@ -32,7 +31,6 @@ pub struct HistoryRollout {
     /// How long its plan said users would be without service; 0 from agents of an older build.
     #[serde(default)]
     pub forecast_outage: u64,
-    /// Who signed its plan.
     #[serde(default)]
     pub approvals: Vec<ApprovalView>,
     /// Who had the old state restored, and what was given up for it.
@@ -55,7 +53,6 @@ pub struct HistoryRollout {
     pub trials: Trials,
 }
 
-/// A signature under a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalView {
     pub by: String,
@@ -81,7 +78,6 @@ impl From<&Approval> for ApprovalView {
     }
 }
 
-/// A person's decision to restore the old state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreView {
     pub by: String,
@@ -92,7 +88,6 @@ pub struct RestoreView {
     pub accept_loss: Option<String>,
 }
 
-/// What a rollout went on without.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftOutView {
     /// A member, a balancer or an address.
@@ -110,7 +105,6 @@ pub struct EventView {
     pub time: LogTime,
     pub step: Option<u32>,
     pub text: String,
-    /// Whether it only tells how work is distributed.
     #[serde(default)]
     pub detail: bool,
 }
@@ -161,7 +155,7 @@ pub fn events(rollout: &Rollout) -> Vec<EventView> {
     rollout.events.iter().map(event).collect()
 }
 
-/// Of the plan in force and of those that it amends.
+/// Of the current plan and of those that it amends.
 fn approvals(trail: &Trail, rollout: &Rollout) -> Vec<ApprovalView> {
     if !rollout.approvals.is_empty() {
         return rollout.approvals.iter().map(ApprovalView::from).collect();

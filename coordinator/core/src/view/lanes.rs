@@ -4,38 +4,32 @@ use super::{RolloutView, StepView, picture::concerns};
 use crate::{plan::ActionKind, view::StepState};
 use serde::{Deserialize, Serialize};
 
-/// What a member is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Doing {
-    /// Serves users.
     Serving,
     /// Is taken out of the balancer, or is out and runs.
     Draining,
     Stopped,
-    /// Upgrades a database.
     Upgrading,
     Starting,
     /// Runs and is tested, or waits to be let in.
     Proving,
 }
 
-/// One member's part of the rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lane {
     pub member: String,
-    /// Whether it holds a grant, or held the last one.
+    /// Whether it is the node of the current or last migration attempt.
     pub upgrader: bool,
     /// What it did, without gaps, from the rollout's start to its end or to now.
     pub spans: Vec<Span>,
 }
 
-/// One thing a member did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     /// From when, log time.
     pub from: u64,
-    /// To when.
     pub to: u64,
     pub doing: Doing,
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct LocksView {
     #[serde(flatten)]
     pub stamp: Stamp,
-    /// Grants and executors of the active rollout.
+    /// Migration attempts and executors of the active rollout.
     pub locks: Vec<LockView>,
     /// Other tools' locks in the databases.
     #[serde(default)]
@@ -25,7 +25,6 @@ pub struct LocksView {
     pub unread: Vec<String>,
 }
 
-/// A lock of another tool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForeignLockView {
     pub database: String,
@@ -40,7 +39,6 @@ pub struct LockView {
     pub target: String,
     #[serde(rename = "holder")]
     pub held_by: String,
-    /// Token, where it has one.
     pub token: String,
     pub state: String,
     /// Since when, log time.
@@ -106,7 +104,8 @@ pub fn locks(
     LocksView { stamp, locks, foreign, unread }
 }
 
-/// While a grant is open the upgrade tool's own lock is where it should be: nobody is told to undo it.
+/// While a migration attempt is open the upgrade tool's own lock is where it should be: nobody is told
+/// to undo it.
 fn foreign_lock(state: &State, database: &DatabaseName, mut lock: ForeignLock) -> ForeignLockView {
     let grant = state.rollout.as_ref().and_then(|rollout| rollout.grants.get(database));
     if let Some(grant) = grant.filter(|grant| grant.state == GrantState::Open)

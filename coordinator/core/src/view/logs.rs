@@ -12,13 +12,10 @@ use serde::{Deserialize, Serialize};
 pub struct LogsView {
     pub rollout: RolloutId,
     pub step: StepId,
-    /// Its action and target.
     pub title: String,
     /// Which attempt; 0 if the step has had none.
     pub attempt: Attempt,
-    /// How many it has had.
     pub attempts: Attempt,
-    /// On which host, if that is known.
     pub member: Option<MemberName>,
     /// The step's state, or `ended` for an attempt that is no longer the step's last word.
     pub state: String,

@@ -18,18 +18,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingView {
     pub plan: PlanHash,
-    /// The installed version.
     pub from: Version,
-    /// The new one.
     pub to: Version,
     pub by: String,
     pub at: LogTime,
     pub state: PendingState,
     /// Why it is withdrawn or outdated, or why an approval does not count; else empty.
     pub reason: String,
-    /// How many people must approve.
     pub approvals_needed: u32,
-    /// Who has.
     pub approvals: Vec<ApprovalView>,
     /// The trials of this upgrade, by database.
     pub trials: Trials,
@@ -40,9 +36,7 @@ pub struct PendingView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PendingState {
-    /// It needs more approvals.
     Waiting,
-    /// It has enough.
     Approved,
     /// Somebody withdrew or rejected it.
     Withdrawn,

@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberPicture {
     pub name: String,
-    /// It holds a grant, or held the last one.
+    /// It is the node of the current or last migration attempt.
     pub upgrader: bool,
     /// `in`, `out` or empty if the rollout has not touched it.
     pub balancer: &'static str,
@@ -22,9 +22,7 @@ pub struct MemberPicture {
     pub service: &'static str,
     /// How many milliseconds ago that was observed; none if it follows from the steps.
     pub checked: Option<u64>,
-    /// The application's version, if read.
     pub version: String,
-    /// What it does or waits for.
     pub doing: String,
 }
 

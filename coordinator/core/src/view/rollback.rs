@@ -22,17 +22,13 @@ use std::collections::BTreeMap;
 /// `rollback --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackView {
-    /// The rollout that is taken back.
     pub rollout: RolloutId,
     pub state: RolloutState,
     /// When it ended, if it has.
     pub ended: Option<LogTime>,
-    /// The version that is left.
     pub from: Version,
-    /// The version that returns.
     pub to: Version,
     pub method: Method,
-    /// The backups that are restored.
     pub backups: BTreeMap<DatabaseName, BackupView>,
     /// Whether data may be lost: a database has been open or written to since its backup, or files of the site are set aside.
     pub loses_data: bool,
@@ -46,13 +42,11 @@ pub struct RollbackView {
     pub begun: bool,
     /// Whether a migration has to end first.
     pub migrating: bool,
-    /// How many people must approve.
     pub approvals_needed: u32,
-    /// Who has.
     pub approved_by: Vec<String>,
     /// What would stop it with users out.
     pub problems: Vec<String>,
-    /// Whether another cluster file is in force than the one whose commands it runs.
+    /// Whether the current cluster file is not the one whose commands it runs.
     pub cluster_file_changed: bool,
 }
 
@@ -88,7 +82,6 @@ impl RollbackView {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupView {
-    /// When it was taken.
     pub taken: LogTime,
     pub host: MemberName,
     /// What a restore of it would lose now.

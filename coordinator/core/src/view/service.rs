@@ -43,7 +43,6 @@ impl<'a> From<&'a MemberView> for Observation<'a> {
 pub enum Service {
     /// Its stop has begun. It may be down already.
     Stopping,
-    /// An operator has excluded it.
     Excluded,
     /// Its agent is silent.
     Unknown,
@@ -54,7 +53,6 @@ pub enum Service {
     /// It has not passed its health check since its start.
     Starting,
     Stopped,
-    /// It fails its health check.
     Unhealthy,
 }
 
@@ -84,7 +82,6 @@ impl Service {
 }
 
 impl Users {
-    /// From the state of every member.
     pub fn of(members: impl IntoIterator<Item = Service>) -> Self {
         let members = Vec::from_iter(members);
         if members.contains(&Service::Serving) {

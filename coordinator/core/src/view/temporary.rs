@@ -1,4 +1,4 @@
-//! What a rollout holds for a time: the grant to migrate, and changed settings.
+//! What a rollout holds for a time: the right to migrate, and changed settings.
 
 use crate::{
     rollout::state::{Grant, GrantState, RevertState, TemporaryChange},
@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantView {
-    /// The migrating node.
     pub member: String,
     pub token: String,
     pub state: AttemptState,

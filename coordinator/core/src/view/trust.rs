@@ -20,7 +20,6 @@ pub struct TrustView {
     pub credentials: BTreeMap<CredentialId, Credential>,
     /// Roots every agent trusts; empty until the first roll-over.
     pub authorities: Vec<AuthorityView>,
-    /// The roll-over under way.
     pub roll_over: Option<RollOverView>,
     /// Commands up to this feature may be used.
     pub feature_floor: u32,
@@ -50,20 +49,17 @@ pub struct AuthorityView {
     pub since: u64,
 }
 
-/// How far a roll-over has come.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollOverView {
     /// `trust`, `reissue` or `overlap`.
     pub stage: String,
     pub since: u64,
     pub by: String,
-    /// The new root.
     pub root: String,
     /// Agents that are not through the stage.
     pub waits_for: Vec<String>,
 }
 
-/// The part of a state that is about identities.
 pub fn trust(state: &State, stamp: Stamp) -> TrustView {
     let trust = &state.trust;
     let newest = trust.authorities.last().and_then(|a| a.issuing.as_ref());

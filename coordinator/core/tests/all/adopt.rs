@@ -68,7 +68,7 @@ fn who_is_new_is_proven_and_who_is_old_follows() {
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
 }
 
-/// Where nobody fits the schema yet, the door is shut at no cost: nobody would be served anyway.
+/// Where nobody fits the schema yet, the lockout costs nothing: nobody would be served anyway.
 #[test]
 fn with_the_database_alone_done_the_lockout_lasts_until_all_are_switched() {
     let (plan, _) = adopted(&[]);
@@ -191,7 +191,8 @@ fn the_finished_schema_is_bound() {
     assert_eq!(bound_differences(&plan.bound, &seen).len(), 1);
 }
 
-/// Played to the end: nothing is elected or granted, what was taken out is given back, and who was new owes nothing.
+/// Played to the end: nobody is elected, nothing is migrated, drains are reverted, and members with the new version
+/// have nothing to revert.
 #[test]
 fn an_adopted_rollout_ends_completed() {
     let mut group = Group::new(SAMPLE);
@@ -262,8 +263,8 @@ fn an_abort_starts_no_old_release() {
     assert!(matches!(group.state.history.back().unwrap().status(), Status::Aborted { .. }));
 }
 
-/// Who was out before is not ours: not owed, not put back by an abort, let in because it is proven; and whoever puts it back
-/// in the meantime makes the plan stale.
+/// A server that was out before is no temporary change: an abort does not put it back, and it is admitted after its health
+/// check. Whoever puts it back in the meantime makes the plan stale.
 #[test]
 fn servers_found_out_are_not_put_back_and_are_named() {
     let (spec, mut seen) = half(&["n1"], "26");
@@ -281,7 +282,8 @@ fn servers_found_out_are_not_put_back_and_are_named() {
     assert_eq!(bound_differences(&plan.bound, &seen), []);
     seen.balancers.get_mut(&front).unwrap().insert(member("n2"), "ready".into());
     assert_eq!(bound_differences(&plan.bound, &seen).len(), 1);
-    // Without the finding nothing may stay unowed, and what is found may not be owed.
+    // Without the finding every drain must be recorded as a temporary change; with it, none of a
+    // server that was found out.
     plan.bound.out.clear();
     assert!(lint(&plan).has(FaultCode::LawRevertedForward));
     plan.bound.out.insert(front, std::iter::once((member("n3"), "drain".to_owned())).collect());
@@ -416,8 +418,9 @@ fn half_upgraded() -> impl Strategy<Value = Half> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 120, ..ProptestConfig::default() })]
 
-    /// However far somebody came: a plan with a finished schema never holds an upgrade or a grant, with or without
-    /// `--adopt`, and no old release runs once a new one is started or admitted. All others are refused.
+    /// However far somebody came: a plan with a finished schema never holds an upgrade or a migration attempt,
+    /// with or without `--adopt`, and no old release runs once a new one is started or admitted. All others are
+    /// refused.
     #[test]
     fn no_half_upgraded_cluster_is_upgraded_twice(half in half_upgraded(), adopt in any::<bool>()) {
         let text = half.shape.text().replace("schema.query = \"select v from s\"\n", "schema = { query = \"select v from s\", after = \"2\" }\n");

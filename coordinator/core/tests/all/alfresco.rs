@@ -17,7 +17,7 @@ use std::{
     process::Command,
 };
 
-/// Probes of a step that proves something.
+/// Probes of a step that verifies something.
 fn probes(step: &Step) -> &[Probe] {
     match &step.action {
         Action::Prove(prove) => &prove.probes,
@@ -30,7 +30,6 @@ fn program(plan: &Plan, early: bool, says: &str) -> Vec<String> {
     program_in(plan.steps.iter().filter(|step| (step.phase == Phase::Before) == early), says)
 }
 
-/// The same among these steps.
 fn program_in<'a>(steps: impl Iterator<Item = &'a Step>, says: &str) -> Vec<String> {
     let programs = steps.flat_map(probes).filter_map(|probe| match probe {
         Probe::Command { command, .. } => Some(command.argv.clone()),
@@ -47,7 +46,6 @@ fn refusal(argv: &[String]) -> Option<String> {
     (!ran.status.success()).then(|| String::from_utf8(ran.stderr).unwrap())
 }
 
-/// An empty directory of one test.
 fn directory(name: &str) -> PathBuf {
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     if directory.exists() {
@@ -58,7 +56,7 @@ fn directory(name: &str) -> PathBuf {
 }
 
 /// The old content is what the old installation has, not what somebody believes; and a new Solr that writes into the old indexes
-/// would spoil the way back.
+/// would spoil the rollback.
 #[test]
 fn settings_of_both_installations_are_read_on_every_member() {
     let (plan, _) = planned(PRODUCTS[0]);
@@ -84,7 +82,7 @@ fn settings_of_both_installations_are_read_on_every_member() {
     }
 }
 
-/// Its first start would upgrade what serves, with the door open and without a backup.
+/// Its first start would upgrade what serves, without a lockout and without a backup.
 #[test]
 fn a_new_release_is_never_tried_on_production() {
     let right = program(&planned(PRODUCTS[0]).0, true, "the try would work on");
@@ -154,7 +152,8 @@ fn who_cannot_give_files_away_is_told_before_anybody_is_out() {
     assert_eq!(fs::read_dir(&storage).unwrap().count(), 1, "nothing is left beside it");
 }
 
-/// Then the first start upgrades nothing and says that all is well, and no member ever says what its start is proven by.
+/// Then the first start upgrades nothing and says that all is well, and no member ever says what its start is verified
+/// by.
 #[test]
 fn a_schema_that_nobody_may_update_is_noticed_before_anybody_is_out() {
     let mut look = program(&planned(PRODUCTS[0]).0, true, "db.schema.update=false");
@@ -174,7 +173,7 @@ fn a_schema_that_nobody_may_update_is_noticed_before_anybody_is_out() {
     }
 }
 
-/// The commands of a stage that are run once for all members, with the proof of each.
+/// The commands of a stage that are run once for all members, with the check of each.
 fn run_once(plan: &Plan, about: &str) -> Vec<(Vec<String>, Vec<String>)> {
     let runs = plan.steps.iter().filter(|step| step.about == about).filter_map(|step| match &step.action {
         Action::Run(run) => Some(run),

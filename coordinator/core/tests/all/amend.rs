@@ -15,7 +15,6 @@ use lockkeeper_core::{
 
 /// The address that the members' health is asked at, wrong and right.
 const PROBE: (&str, &str) = ("__heartbeat__", "__lbheartbeat__");
-/// How the service is started.
 const START: (&str, &str) = ("\"start\"", "\"start\", \"--more-memory\"");
 
 fn phase(scenario: &Scenario, id: StepId) -> &StepPhase {
@@ -30,7 +29,7 @@ fn refused(reply: &Reply) -> (String, String) {
     }
 }
 
-/// Halted because the proof of the `n`th member that starts fails; answers its step.
+/// Halted because the health check of the `n`th member that starts fails; answers its step.
 fn unproven(scenario: &mut Scenario, n: usize) -> Step {
     for _ in 1..n {
         let proof = scenario.until(ActionKind::Prove);

@@ -76,7 +76,7 @@ fn words_and_pages_are_paired() {
     }
 }
 
-/// `docs/reference/errors.md` lists every page there is. `INSTA_UPDATE=always` writes it anew.
+/// `docs/reference/errors.md` lists every page there is. `INSTA_UPDATE=always` rewrites it.
 #[test]
 fn the_table_of_codes_is_current() {
     let mut table = String::from(
@@ -127,7 +127,6 @@ fn pages_use_no_jargon() {
     assert!(found.is_empty(), "{found:?}");
 }
 
-/// The names of all pages, sorted.
 fn names() -> BTreeSet<String> {
     let paths = fs::read_dir(errors()).unwrap().map(|entry| entry.unwrap().path());
     paths.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect()

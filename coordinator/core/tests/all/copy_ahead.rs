@@ -40,7 +40,7 @@ fn content_is_copied_right_before_the_outage_and_finished_in_it() {
         4,
         "release 0.1.0 cannot read it"
     );
-    // Whoever takes the copy of the day for that of the set would lose what users wrote since.
+    // Whoever takes the copy of the day for that of the backup would lose what users wrote since.
     let mut wrong = plan.clone();
     for step in &mut wrong.steps {
         if let Action::CopyFiles(files) = &mut step.action {

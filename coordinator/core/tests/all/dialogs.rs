@@ -230,8 +230,8 @@ fn a_restore_removes_the_secondaries_new_instances_before_the_set_is_back() {
     }
 }
 
-/// A certificate that is made out to another name would first show in the proof behind the point of no return. And an instance on
-/// another database is an empty system that calls itself healthy.
+/// A certificate that is made out to another name would first show in the health check behind the point of no return. And an
+/// instance on another database is an empty system that calls itself healthy.
 #[test]
 fn the_url_is_asked_before_the_outage_and_the_database_before_users_come() {
     let (plan, _) = planned(PRODUCTS[1]);

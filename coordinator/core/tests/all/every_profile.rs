@@ -29,7 +29,6 @@ use std::collections::BTreeMap;
 const SUPPORT: &str = include_str!("../../../../docs/reference/support.md");
 const RELEASE_0_3: &str = "6dea5498";
 
-/// A cluster file and an upgrade of it.
 struct Site {
     text: String,
     spec: ClusterSpec,
@@ -134,7 +133,6 @@ fn can_be_tried(site: Site) -> bool {
     trial::order(&plan, site.spec.members.keys().next().unwrap(), &site.spec.trial).is_ok()
 }
 
-/// Whether a site has a feature.
 type Feature = fn(Site) -> bool;
 
 #[test]

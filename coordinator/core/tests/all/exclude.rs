@@ -432,7 +432,8 @@ fn a_rolling_plan_goes_on_past_the_one_that_died() {
     assert!(matches!(rollout(&group).status(), Status::Completed { .. }), "{:?}", rollout(&group).status());
 }
 
-/// Who is left out may run still: its sessions are a stranger's, and people are told whose they may be.
+/// An excluded member may still run: its sessions count as an unknown client's, and people are told
+/// whose they may be.
 #[test]
 fn an_unknown_clients_address_is_permitted_and_handed_on() {
     let ola = person("ola", Role::Operator);

@@ -22,7 +22,7 @@ const PRODUCTS: [(&str, usize, &str); 4] = [
 const IN_NO_STEP: [&str; 11] =
     ["A-39", "A-40", "A-41", "A-42", "P-01", "P-02", "U-09", "U-10", "U-11", "U-12", "U-13"];
 
-/// The page. `INSTA_UPDATE=always` writes its last column anew first.
+/// The page. `INSTA_UPDATE=always` first rewrites its last column.
 static PAGE: LazyLock<String> = LazyLock::new(|| {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/all/facts.md");
     let text = fs::read_to_string(&path).unwrap();
@@ -122,7 +122,7 @@ fn the_steps_that_name_a_fact_stand_in_its_row() {
             "a profile names {fact}, and there is no such fact"
         );
     }
-    // Whoever writes the column anew does not lose a fact's last step by that.
+    // Whoever rewrites the column does not lose a fact's last step by that.
     let rows: Vec<Vec<&str>> = PRODUCTS.iter().flat_map(|(letter, ..)| rows(letter)).collect();
     let in_none: Vec<&str> = rows.iter().filter(|row| row[4] == "-").map(|row| row[0]).collect();
     assert_eq!(in_none, IN_NO_STEP);

@@ -50,7 +50,6 @@ fn without(plan: &Plan, at: usize) -> Plan {
     plan
 }
 
-/// All it waits for, one by one.
 fn waits(step: &Step) -> Vec<StepId> {
     (1..=step.after_all.map_or(0, |all| all.0)).map(StepId).chain(step.after.iter().copied()).collect()
 }
@@ -74,7 +73,6 @@ fn lockout_is_complete(plan: &Plan) -> bool {
     })
 }
 
-/// It waits for nothing any more.
 fn loose(step: &mut Step) {
     (step.after, step.after_all) = (Vec::new(), None);
 }
@@ -147,11 +145,11 @@ proptest! {
         let (a, b) = (a.index(plan.steps.len()), b.index(plan.steps.len()));
         let kinds = [plan.steps[a].action.kind(), plan.steps[b].action.kind()];
         prop_assume!(kinds[0] != kinds[1]);
-        // With the grant closed it is all the same whether the door is opened or the release is switched first.
+        // With the attempt closed it does not matter whether the unlock or the release switch comes first.
         prop_assume!(!(kinds.contains(&ActionKind::Unlock) && kinds.contains(&ActionKind::SwitchRelease)));
         // Making the credential touches no database, so it may come just before the backup is verified.
         prop_assume!(!(a.abs_diff(b) == 1 && kinds.contains(&ActionKind::CreateLogin) && kinds.contains(&ActionKind::ProveBackup)));
-        // Nor does it matter in which order two databases' grants follow each other.
+        // Nor does it matter in which order two databases' migration attempts follow each other.
         let grants = [&plan.steps[a].grant, &plan.steps[b].grant];
         prop_assume!(grants.contains(&&None) || grants[0] == grants[1]);
         let place = |s: &Step| (s.id, s.after.clone(), s.after_all);
@@ -181,7 +179,6 @@ fn first(plan: &mut Plan, kind: ActionKind) -> &mut Step {
     plan.steps.iter_mut().find(|s| s.action.kind() == kind).unwrap()
 }
 
-/// Every law catches the damage it is there for.
 #[test]
 fn each_law_catches_its_own_damage() {
     type Damage = (FaultCode, fn(&mut Plan));
@@ -250,7 +247,6 @@ fn each_law_catches_its_own_damage() {
     }
 }
 
-/// Secrets and password placeholders are found wherever they stand.
 #[test]
 fn secrets_in_a_plan_are_refused_and_not_shown() {
     let text = serde_json::to_string(&sample()).unwrap();

@@ -1,5 +1,5 @@
-//! Whoever shuts a holder out of its database is lost as well. The rollout is halted already and waits for nothing else, so people are
-//! told, and may go on without it.
+//! The agent that locks the migrating node out is lost as well. The rollout is halted already and waits for nothing else, so people
+//! are told, and may go on without it.
 
 use crate::common::{
     drive::{bad, person},
@@ -14,7 +14,7 @@ use lockkeeper_core::{
 };
 use std::collections::BTreeSet;
 
-/// The upgrade fails, and who closes its grant then falls silent.
+/// The upgrade fails, and who closes its migration attempt then falls silent.
 fn failed_and_left_open(scenario: &mut Scenario) -> MemberName {
     let upgrade = scenario.until(ActionKind::UpgradeDatabase);
     scenario.group.outcome(&upgrade.attempt, bad(None));
@@ -34,7 +34,7 @@ fn exclude(scenario: &mut Scenario, who: &MemberName, role: Role) -> String {
     code(&scenario.group.commit(Some(&person("ada", role)), exclude))
 }
 
-/// The halt keeps its cause, so the plan goes on by itself once the grant is closed.
+/// The halt keeps its cause, so the plan goes on by itself once the migration attempt is closed.
 #[test]
 fn a_lost_witness_is_removed_and_another_agent_closes() {
     let mut scenario = Scenario::new(regranting);

@@ -1,4 +1,4 @@
-//! The maintenance answer: on before anybody is out, off with the first admission, given back on every way.
+//! The maintenance answer: on before anybody is out, off with the first admission, reverted on every way.
 
 use crate::common::{
     SAMPLE,

@@ -111,7 +111,7 @@ fn a_loss_in_a_halt_is_told_as_well() {
     let mut group = group("");
     let upgrade = until(&mut group, ActionKind::UpgradeDatabase);
     group.outcome(&upgrade, bad(None));
-    // The database is judged first: until then nobody knows what there is to do.
+    // The database is checked first: until then nobody knows what there is to do.
     assert_eq!(keys(&mut group), [""; 0]);
     group.clock += 30_000;
     let [halt] = due(&mut group).try_into().unwrap();

@@ -1,4 +1,4 @@
-//! People are told of an outage that lasts much longer than planned, and a hold knows when it is in force.
+//! People are told of an outage that lasts much longer than planned, and a hold knows when it is active.
 
 use crate::common::{
     UNATTENDED_SAMPLE,

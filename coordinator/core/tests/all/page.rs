@@ -1,4 +1,5 @@
-//! What browsers get of a whole night: the same facts as the command line, and everybody's text as text.
+//! What browsers get of a whole rollout: the same facts as the command line, and everybody's text as
+//! text.
 
 use crate::common::{
     SAMPLE,

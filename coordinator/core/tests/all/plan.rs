@@ -178,7 +178,7 @@ fn agents_that_cannot_do_their_part_are_found_beforehand() {
     assert!(report.warnings.iter().any(|w| w.code == FaultCode::FewExecutors), "{:?}", report.warnings);
 }
 
-/// A member that would have to work the door of its own grant is not electable.
+/// A member that would have to manage the lockout of its own migration is not electable.
 #[test]
 fn the_only_lockout_executor_is_not_elected() {
     let text = SAMPLE.replace("executors      = [\"db1\", \"n3\"]", "executors      = [\"n3\"]");

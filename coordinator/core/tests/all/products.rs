@@ -111,7 +111,8 @@ fn products_whose_release_is_a_setting_are_not_adopted() {
     }
 }
 
-/// What is proven between stop and start is true of a stopped member alone. A running new release holds its own port.
+/// What is checked between stop and start is true of a stopped member alone. A running new release holds its own
+/// port.
 #[test]
 fn a_release_that_runs_everywhere_is_not_asked_to_prove_that_it_is_stopped() {
     for (product, after, proof) in [(PRODUCTS[0], "10200", "Unused"), (PRODUCTS[2], "27", "\"free\"")] {
@@ -126,8 +127,8 @@ fn a_release_that_runs_everywhere_is_not_asked_to_prove_that_it_is_stopped() {
     }
 }
 
-/// Whoever reads the plan at night has not read the profile: no line says only that something is proven or run, and what is done by
-/// hand is found without reading the rest.
+/// Whoever reads the plan during the upgrade has not read the profile: no line says only that something is checked or run, and
+/// what is done by hand is found without reading the rest.
 #[test]
 fn every_line_of_a_plan_says_what_it_is_for() {
     for product in PRODUCTS {
@@ -415,8 +416,8 @@ fn every_product_has_a_plan_that_keeps_the_laws() {
     }
 }
 
-/// The copy is made in the pause in which the set is taken: earlier somebody may write, later it would hold files of the new
-/// release.
+/// The copy is made in the pause in which the backup is taken: earlier somebody may write, later it would hold files of the
+/// new release.
 #[test]
 fn shared_files_are_copied_in_the_pause_of_the_backup() {
     // A repository's indexes are files of their own.

@@ -145,7 +145,6 @@ fn dies(scenario: &mut Scenario, who: &MemberName) {
     scenario.group.clock += 60_000;
 }
 
-/// A member that does not migrate.
 fn bystander(scenario: &Scenario) -> MemberName {
     member(if scenario.grant().0 == member("n3") { "n2" } else { "n3" })
 }

@@ -1,4 +1,4 @@
-//! A release is judged by its share of bad answers.
+//! A release is assessed by its share of bad answers.
 
 use crate::common::{
     SAMPLE,

@@ -1,5 +1,5 @@
-//! A half-upgraded database between two grants: its proven set is put back, by a person's word or by the plan's, and the
-//! upgrade begins anew. Nothing else is undone, and nothing is lost.
+//! A half-upgraded database between two migration attempts: its verified backup is restored, by a person's word or by
+//! the plan's, and the upgrade begins again. Nothing else is undone, and nothing is lost.
 
 use crate::common::{
     drive::{bad, person},
@@ -20,7 +20,7 @@ fn by_the_plan(plan: &mut Plan) {
     plan.policy.on_upgrader_loss = OnUpgraderLoss::RestoreAndRegrant;
 }
 
-/// How often a kind of step was handed out in the whole night.
+/// How often a kind of step was handed out in the whole rollout.
 fn handed(scenario: &Scenario, kind: ActionKind) -> usize {
     let rollout = scenario.group.state.rollout.as_ref();
     let rollout = rollout.or(scenario.group.state.history.back().map(|done| &**done)).unwrap();
@@ -69,7 +69,7 @@ fn the_plan_puts_the_set_back_by_itself() {
     assert_eq!(scenario.ends(), "completed");
     assert_eq!(handed(&scenario, ActionKind::RestoreDatabase), 1);
 
-    // What is untouched, or can be gone on with, needs no restore.
+    // What is unmodified, or can be gone on with, needs no restore.
     for (left, change) in
         [("23", by_the_plan as fn(&mut Plan)), ("24", |plan| (by_the_plan(plan), resuming(plan)).1)]
     {
@@ -137,7 +137,7 @@ fn a_failed_tool_is_left_to_a_person() {
     assert_eq!(scenario.ends(), "completed");
 }
 
-/// That the database is untouched again is read, not assumed.
+/// That the database is unmodified again is read, not assumed.
 #[test]
 fn a_set_that_does_not_bring_the_schema_back_halts() {
     for read in [Some("24"), None] {
@@ -162,7 +162,8 @@ fn a_set_that_does_not_bring_the_schema_back_halts() {
     }
 }
 
-/// The door opens to what is there, and that is being replaced: no abort, but still the whole way back.
+/// An unlock would expose a database that is being replaced: no abort, but the full rollback is still
+/// possible.
 #[test]
 fn a_restore_of_everything_may_follow_and_begins_anew() {
     let mut scenario = Scenario::new(|_| {});
@@ -186,7 +187,8 @@ fn a_restore_of_everything_may_follow_and_begins_anew() {
     assert_eq!(scenario.ends(), "restored");
 }
 
-/// Who took the set was away when the grant was closed, so another agent works the door since. The set did not move.
+/// The agent that took the backup was away when the attempt was closed, so another one manages the lockout since.
+/// The backup did not move.
 #[test]
 fn a_set_is_put_back_where_it_lies() {
     for (whole, is_back) in [(true, true), (false, true), (false, false)] {
@@ -236,7 +238,7 @@ fn a_backup_of_files_is_taken_verified_and_restored_on_the_servers_host() {
     }
 }
 
-/// Losing the upgrader must not lose the way back.
+/// Losing the upgrader must not lose the backup.
 #[test]
 fn who_keeps_the_set_is_not_elected() {
     let database_target = SharedTarget::Database(main());
@@ -260,7 +262,8 @@ fn who_keeps_the_set_is_not_elected() {
     assert_eq!(scenario.ends(), "completed");
 }
 
-/// What members wrote since the set was taken would be lost. It cannot come to that in a rollout, and it is looked at.
+/// What members wrote since the backup was taken would be lost. It cannot come to that in a rollout, and it is looked
+/// at.
 #[test]
 fn nothing_is_put_back_over_what_members_may_have_written() {
     let mut scenario = Scenario::new(|_| {});

@@ -64,7 +64,6 @@ fn upgrade(group: &mut Group, from: u32) {
     ends(group, "completed");
 }
 
-/// Asks for the rollback of the last rollout.
 pub fn begin_rollback(group: &mut Group) {
     let rollout = candidate(&group.state, None).unwrap();
     let (id, (plan, _)) = (rollout.id, approval_subject(&group.state, rollout));
@@ -125,7 +124,6 @@ fn word(holds: &Leftover) -> &str {
     }
 }
 
-/// Sorted; releases are those of one member.
 fn words<'a>(all: impl Iterator<Item = (String, &'a Leftover)>) -> String {
     let counts = |(by, holds): &(String, &Leftover)| by == "n1" || !matches!(holds, Leftover::Release { .. });
     let mut words: Vec<&str> = all.filter(counts).map(|(_, holds)| word(holds)).collect();

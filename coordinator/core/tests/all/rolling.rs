@@ -1,5 +1,5 @@
-//! Strategy `rolling`: what the planner makes, what the linter catches, and how a rollout of it goes, judged by books of the
-//! test's own.
+//! Strategy `rolling`: what the planner makes, what the linter catches, and how a rollout of it goes, checked by books of
+//! the test's own.
 
 use crate::common::{
     SAMPLE, cluster,

@@ -29,8 +29,8 @@ proptest! {
 }
 
 /// Schedules that broke a law or did not end once: after a recovery two members waited for each other to go first; a member
-/// was started before its reopened stop, so that it stayed stopped; a lost member began anew beside one that was started
-/// and not proven.
+/// was started before its reopened stop, so that it stayed stopped; a lost member began again beside one that was started
+/// and not checked.
 #[test]
 fn a_recovery_in_the_middle_of_the_outage_ends() {
     let schedules: [(&str, &[Move], &str); 3] = [
@@ -118,7 +118,8 @@ fn the_first_remedy_of_a_halt_is_accepted() {
     assert_eq!(turns, 3, "all three members' steps had failed");
 }
 
-/// A set that is cut short stays so. Trying its proof alone again was all that `why` could advise, and never helped.
+/// A backup that is cut short stays so. Trying its verification alone again was all that `why` could advise, and
+/// never helped.
 #[test]
 fn a_backup_that_its_proof_refuses_is_taken_anew() {
     let mut scenario = Scenario::new(|_| {});
@@ -231,8 +232,8 @@ fn what_does_not_happen_to_me_is_not_my_assignment() {
     }
 }
 
-/// Two of three are lost in the middle of the upgrade, its holder among them: nothing is handed out before the holder is
-/// out, every later token is of the new generation, and it is finished.
+/// Two of three are lost in the middle of the upgrade, its migrating node among them: nothing is handed out before the
+/// migrating node is out, every later token is of the new generation, and it is finished.
 #[test]
 fn a_recovered_rollout_halts_claims_its_generation_and_is_carried_on() {
     let (mut play, _) = Play::new();

@@ -76,7 +76,7 @@ fn the_sample_profile_makes_a_plan() {
     assert_eq!(upgrade.unwrap(), &wanted);
 }
 
-/// Two members were only drained. Its way back starts and admits members in one serial run, and users wait meanwhile.
+/// Two members were only drained. Its rollback starts and admits members in one serial run, and users wait meanwhile.
 #[test]
 fn whoever_was_never_stopped_is_let_in_first_after_an_abort() {
     let mut group = Group::new(SAMPLE);
@@ -107,7 +107,8 @@ fn started_by(words: &str) -> String {
     PROFILE.replace(first, words)
 }
 
-/// The members that are being started or proven after each turn of the leader's, where there are any.
+/// The members that are being started or checked after each turn of the leader's, where there are
+/// any.
 fn turns(profile: &str) -> Vec<usize> {
     let mut group = Group::new(SAMPLE);
     let plan = group.bound_here(planned(profile).unwrap_or_else(|report| panic!("{report}")));

@@ -1,4 +1,5 @@
-//! Settings that a rollout changes: off before the database is touched, back when all are proven, and back on every other way.
+//! Settings that a rollout changes: off before the database is modified, back when all are healthy, and back on every
+//! other way.
 
 use crate::{
     common::{
@@ -75,7 +76,7 @@ fn a_restore_holds_replication_off_until_the_old_version_is_proven() {
     assert!(place(&kinds, ActionKind::RestoreDatabase) < place(&kinds, ActionKind::RestoreSetting));
 }
 
-/// A server that is restarted in the middle of a restore would start its application by itself. What nobody has given back yet is
+/// A server that is restarted in the middle of a restore would start its application by itself. What nobody has reverted yet is
 /// left alone: on a member without an instance there is no service whose start type could be read.
 #[test]
 fn a_restore_takes_automatic_starts_away_once_more() {

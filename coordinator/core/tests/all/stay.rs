@@ -1,4 +1,5 @@
-//! A first start that stays in service: its plan, the law about it, and the nights in which something goes wrong meanwhile.
+//! A first start that stays in service: its plan, the law about it, and the rollouts in which something goes wrong
+//! meanwhile.
 
 use crate::common::{
     SAMPLE, cases, catalog, cluster_with,
@@ -182,8 +183,8 @@ fn a_first_start_that_was_locked_out_is_not_restarted() {
     assert_eq!(ended_by(&scenario), Vec::<String>::new());
 }
 
-/// After a failed proof the host is not told of the first start any more, so it starts the service. After a failed admission users
-/// may be there, so it does that only if it finds the first start dead.
+/// After a failed health check the host is not told of the first start any more, so it starts the service. After a failed
+/// admission users may be there, so it does that only if it finds the first start dead.
 #[test]
 fn what_it_fails_is_tried_again_behind_another_start() {
     for (fails, is_told) in [(ActionKind::Prove, false), (ActionKind::Admit, true)] {
@@ -214,7 +215,7 @@ fn what_it_fails_is_tried_again_behind_another_start() {
     }
 }
 
-/// A look at the balancer from before the second drain shows the member as let in, long after the first.
+/// A balancer state from before the second drain shows the member as admitted, long after the first.
 #[test]
 fn only_the_second_drain_keeps_the_upgrader_out() {
     let mut scenario = scenario();
@@ -239,7 +240,8 @@ fn a_restore_takes_the_login_away_if_it_was_kept() {
     }
 }
 
-/// The door waits until its agent has stopped the first start, and that must not wait for a drain behind the door.
+/// The unlock waits until its agent has stopped the first start, and that must not wait for a drain that follows
+/// the unlock.
 #[test]
 fn an_upgrader_that_is_left_out_is_stopped_and_loses_its_login() {
     let mut scenario = scenario();
@@ -328,7 +330,7 @@ fn a_member_that_starts_anew_after_a_recovery_keeps_its_turn_through_a_second_on
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(64), max_shrink_iters: 2_000, ..ProptestConfig::default() })]
 
-    /// Schedules are short, so they begin anywhere from the grant to the last step.
+    /// Schedules are short, so they begin anywhere from the migration attempt to the last step.
     #[test]
     fn every_schedule_ends_the_stay(
         settled in 13..38_usize, keeps_login in prop::bool::weighted(0.9), schedule in moves(), policy in policy(),

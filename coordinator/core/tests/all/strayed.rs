@@ -16,7 +16,6 @@ fn rollout(group: &Group) -> &Rollout {
     group.state.rollout.as_ref().unwrap()
 }
 
-/// Whether a step is about the server of `n2`.
 fn of_n2(step: &Step) -> bool {
     matches!(&step.target, Target::Balancer(_, of) if *of == member("n2"))
 }
@@ -56,7 +55,7 @@ fn a_member_that_was_let_in_is_taken_out_again_also_in_a_halt() {
     assert!(matches!(group.commit(None, intent), Reply::Applied { .. }));
     group.finish(assignment);
     assert!(rollout(&group).is_settled(*drain) && matches!(rollout(&group).status(), Status::Halted { .. }));
-    // What is given back in the end is what was there before all this.
+    // What is restored in the end is what was there before all this.
     let step = rollout(&group).step(*drain).unwrap();
     let change = &rollout(&group).temporary_changes[step.makes_change.as_ref().unwrap()];
     assert_eq!(change.captured, original(&step.action));

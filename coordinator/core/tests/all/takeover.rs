@@ -65,8 +65,8 @@ fn a_failed_attempt_is_not_retried_before_its_grant_is_closed() {
     assert_eq!(scenario.ends(), "completed");
 }
 
-/// Two seeds of five thousand simulated nights waited for ever: the advice named the attempt, which nobody may try again
-/// before its grant is closed, and closing it had failed.
+/// Two of five thousand simulated runs waited for ever: the advice named the migration, which nobody may try again
+/// before its attempt is closed, and closing it had failed.
 #[test]
 fn a_failed_close_is_advised_before_the_failed_attempt() {
     for lost in [false, true] {
@@ -200,7 +200,8 @@ fn a_successor_that_stays_away_is_replaced_by_name() {
     assert_eq!(scenario.ends(), "completed");
 }
 
-/// One of five thousand simulated nights waited for ever: one member cannot hold a grant and work its door.
+/// One of five thousand simulated runs waited for ever: one member cannot both migrate and manage the
+/// lockout.
 #[test]
 fn who_alone_can_manage_the_lockout_is_not_elected() {
     let database_target = SharedTarget::Database(main());
@@ -295,7 +296,8 @@ fn nobody_regrants_where_the_plan_does_not_say_so() {
     assert_eq!((grant.lost, grant.verdict), (true, Some(Verdict::Untouched)));
 }
 
-/// What an earlier grant left says nothing about a later one whose schema cannot be read.
+/// What an earlier migration attempt left says nothing about a later one whose schema cannot be
+/// read.
 #[test]
 fn an_old_judgement_is_not_used_again() {
     let mut scenario = Scenario::new(|_| {});
@@ -354,7 +356,7 @@ fn a_planted_grant_of_a_touched_database_is_caught() {
             plant::{PlantedBug, plant},
         },
     };
-    /// Whatever was judged is taken for untouched.
+    /// Takes every checked database for unmodified.
     struct NoSchemaProbe;
     impl PlantedBug for NoSchemaProbe {
         fn apply(&self, state: &mut State, at: LogIndex, envelope: &Envelope) -> (Reply, Option<AuditEntry>) {

@@ -142,7 +142,7 @@ fn a_cluster_file_may_ask_for_a_trial() {
     assert_eq!((cluster(SAMPLE).policy.trial, cluster(&asked).policy.trial), (false, true));
 }
 
-/// The night is not held back, and does not restore what a program keeps.
+/// The upgrade is not held back, and does not restore what a program keeps.
 #[test]
 fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
     let estimates = |plan: &Plan| {

@@ -211,7 +211,7 @@ fn whoever_the_rollout_needs_is_not_removed() {
     }
 }
 
-/// The cluster file names it until another one is in force.
+/// The cluster file names it until another one is applied.
 #[test]
 fn who_was_removed_is_told_as_removed() {
     let mut group = group();

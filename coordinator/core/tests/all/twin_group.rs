@@ -1,4 +1,5 @@
-//! A copy of all members: what its log cannot know of the original's, and what a refusal by a ledger does to a rollout.
+//! A copy of all members: what its log cannot know of the original's, and what a refusal by a fencing table does to a
+//! rollout.
 
 use crate::common::{
     SAMPLE,
@@ -138,7 +139,7 @@ fn a_refusal_halts_whatever_the_policy_allows() {
         told.remedy.contains("c-1") && told.remedy.contains(&format!("lockkeeper retry {}", drain.step.id))
     );
 
-    // Once a person has settled it, the ledger is asked again.
+    // Once a person has settled it, the fencing table is asked again.
     let retry = Command::Retry { step: drain.step.id };
     group.must(Some(&person("ola", Role::Operator)), retry);
     assert_eq!(until(&mut group, ActionKind::Drain).step.id, drain.step.id);
@@ -157,7 +158,7 @@ fn a_refusal_is_said_in_the_place_of_an_earlier_cause() {
     let rollout = group.state.rollout.as_ref().unwrap();
     assert!(matches!(&rollout.status(), Status::Halted { cause: HaltCause::TwinGroup { .. }, .. }));
     assert!(matches!(&rollout.record(close.step.id).unwrap().phase, StepPhase::Failed { .. }));
-    // The door of production is not worked by a copy, however often its leader looks.
+    // A copy never manages the lockout of production, however often its leader looks.
     for _ in 0..5 {
         assert!(group.lead().is_empty());
     }

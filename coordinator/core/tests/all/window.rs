@@ -105,7 +105,7 @@ fn after_the_last_start_only_what_has_begun_goes_on() {
     assert!(is_completed(&group));
 }
 
-/// Users are put out only if the forecast has them back in before the end, and a backup is not begun if the way back
+/// Users are put out only if the forecast has them back in before the end, and a backup is not begun if the rollback
 /// would not fit behind it.
 #[test]
 fn what_would_not_be_over_in_time_does_not_begin() {

@@ -108,7 +108,8 @@ fn the_port_that_a_site_moves_to_is_free_before_anybody_is_out() {
     assert_eq!(looks.count(), 3, "on every server");
 }
 
-/// Support may take weeks. What was proven before its word could be wrong by the time when users are put out.
+/// Support may take weeks. What was verified before its word could be wrong by the time when users are put
+/// out.
 #[test]
 fn support_authorises_first_and_the_installer_comes_last() {
     let (plan, _) = planned(PRODUCTS[2]);
@@ -167,7 +168,7 @@ fn a_page_proves_nothing_without_its_words() {
     }
 }
 
-/// Whoever configures Profisee's primary once more makes members stale that were proven before.
+/// Whoever configures Profisee's primary once more makes members stale that were checked before.
 #[test]
 fn all_members_are_proven_once_more_when_the_last_one_is_configured() {
     let (plan, _) = planned(PRODUCTS[1]);

@@ -9,7 +9,6 @@ use crate::{
 };
 use std::{collections::BTreeMap, ops::Range};
 
-/// Agents of one kind, with places.
 #[derive(Debug, Default)]
 pub(super) struct Agents {
     pub(super) all: BTreeMap<MemberName, Agent>,
@@ -19,7 +18,6 @@ pub(super) struct Agents {
     pub(super) missing: bool,
 }
 
-/// An agent with its places.
 #[derive(Debug)]
 pub(super) struct Agent {
     pub(super) spec: MemberSpec,

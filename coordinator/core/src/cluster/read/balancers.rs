@@ -16,7 +16,6 @@ use crate::{
 use core::net::IpAddr;
 use std::{collections::BTreeMap, ops::Range};
 
-/// A balancer with its places.
 #[derive(Debug)]
 pub(super) struct ReadBalancer {
     pub(super) spec: BalancerSpec,

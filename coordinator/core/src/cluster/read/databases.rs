@@ -21,7 +21,6 @@ const UPGRADE_CONNECTIONS_MAX: u32 = 10_000;
 /// Each job is a session of the server's and keeps one of its processors busy.
 const JOBS_MAX: u32 = 64;
 
-/// A database with its places.
 #[derive(Debug)]
 pub(super) struct ReadDatabase {
     pub(super) spec: DatabaseSpec,

@@ -27,7 +27,8 @@ impl Expansion<'_> {
                 wait: spec.drain_wait,
             };
             let target = Target::Balancer(name.clone(), member.clone());
-            // Who was out before us is not put back for our sake, but let in because it is proven.
+            // Who was out before us is not put back for our sake, but let in because it has passed
+            // its health check.
             let ours = self.whom != For::New && !self.out.get(name).is_some_and(|o| o.contains_key(member));
             let key = ours.then(|| ChangeKey(format!("{name}/{member}")));
             let (mut deadline, mut estimate) = self.limits(frame.template, kind);

@@ -81,7 +81,7 @@ pub(super) fn others_together(plan: &Plan) -> bool {
     plan.steps.iter().filter_map(|step| step.serial.as_ref()).any(|serial| serial.together)
 }
 
-/// Whether nobody is admitted before all members are proven.
+/// Whether nobody is admitted before all members have passed their health checks.
 pub(super) fn users_wait(plan: &Plan) -> bool {
     plan.strategy.stops_all_members()
         && plan.steps.iter().any(|s| s.action.kind() == ActionKind::Admit && s.after_all.is_some())
@@ -136,7 +136,6 @@ fn serial_runs(plan: &Plan) -> BTreeMap<&MemberName, u64> {
     runs
 }
 
-/// The member a step is about.
 pub(super) fn member_of(step: &Step) -> Option<&MemberName> {
     match &step.target {
         Target::Member(member) | Target::Balancer(_, member) => Some(member),

@@ -13,7 +13,6 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HoldForecast {
     pub balancer: BalancerName,
-    /// For how long it holds requests.
     pub budget: Millis,
     /// The outage, if open requests end at once.
     pub wait: Millis,

@@ -74,13 +74,12 @@ fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     lines
 }
 
-/// The lines of a rollback.
 pub(super) fn back(plan: &Plan, steps: &[Step]) -> Vec<ReportLine> {
     side_by_side(plan, steps)
 }
 
-/// One line for each kind of step of a stage, and for each thing that is proven, run or done by hand; the steps of a grant and
-/// those of a serial run are one line.
+/// One line for each kind of step of a stage, and for each thing that is checked, run or done by hand; the steps of a
+/// migration attempt and those of a serial run are one line.
 fn side_by_side<'a>(plan: &'a Plan, steps: impl IntoIterator<Item = &'a Step>) -> Vec<ReportLine> {
     let mut groups: Vec<Vec<&Step>> = Vec::new();
     for step in steps {
@@ -107,7 +106,7 @@ fn reads_alike(step: &Step, other: &Step) -> bool {
 }
 
 fn line(plan: &Plan, group: &[&Step]) -> ReportLine {
-    // Of a grant the upgrade is what people read; of others, everything once.
+    // Of a migration attempt the upgrade is what people read; of others, everything once.
     let shown: Vec<&&Step> = match group.iter().find(|s| s.irreversible) {
         Some(_) => group.iter().filter(|s| s.irreversible).collect(),
         None => group.iter().collect(),

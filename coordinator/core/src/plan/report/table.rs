@@ -4,7 +4,6 @@ use super::{PlanReport, ReportLine, words::numbers};
 use crate::ids::StepId;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
-/// Characters in a line.
 pub(super) const WIDTH: usize = 80;
 
 /// Widths of the last two columns.

@@ -10,10 +10,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Which characters the reader's terminal can show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Glyphs {
-    /// Lines drawn with box characters.
     Unicode,
     Ascii,
 }

@@ -93,12 +93,10 @@ impl TrialHistory {
         self
     }
 
-    /// Forgets the trials of all other databases.
     pub fn retain(&mut self, is_kept: impl Fn(&DatabaseName) -> bool) {
         self.0.retain(|database, _| is_kept(database));
     }
 
-    /// The trial of a database that has not ended.
     pub fn under_way(&self, database: &DatabaseName) -> Option<&Trial> {
         self.of(database).iter().find(|trial| trial.end.is_none())
     }

@@ -20,7 +20,6 @@ const NAMED_MAX: usize = 20;
 /// New tables with other columns that a dropped one is compared with.
 const COMPARED_MAX: usize = 100;
 
-/// What a trial's report keeps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostRows {
     /// Those that `trial.may_empty` did not list come first, then the largest losses.

@@ -1,4 +1,5 @@
-//! An upgrade that is tried by day on a copy of the live database: what a host is told of it, and what it tells.
+//! An upgrade that is tried beforehand on a copy of the live database: what a host is told of it, and what it
+//! tells.
 //!
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
@@ -51,7 +52,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// For how long a trial predicts the upgrade: the data have grown by a few days' work then.
 pub const FRESH: Millis = Millis::from_secs(7 * 24 * 3_600);
 
-/// What a host is told of a trial.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrialAsk {
@@ -82,7 +82,6 @@ pub struct TrialOrder {
     /// Bytes that copy and log may take of disks that the host cannot see; none: what a small database needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room: Option<u64>,
-    /// The person who asks for it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
 }
@@ -105,7 +104,6 @@ impl TrialWay {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrialPart {
-    /// The live database is dumped.
     Backup,
     /// The dump is restored beside and compared.
     ProveBackup,
@@ -114,7 +112,6 @@ pub enum TrialPart {
 }
 
 impl TrialPart {
-    /// What is done, for people.
     pub const fn told(self) -> &'static str {
         match self {
             TrialPart::Backup => "backing up",
@@ -138,7 +135,6 @@ pub struct Trial {
     pub way: TrialWay,
     /// Whose host tried it.
     pub on: MemberName,
-    /// See [`TrialOrder::by`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
     /// When it began, by the host's clock.
@@ -148,10 +144,8 @@ pub struct Trial {
     pub took: BTreeMap<TrialPart, Millis>,
     /// Size of the live database.
     pub bytes: u64,
-    /// By what the database would have been brought back.
     #[serde(rename = "way_back", default, skip_serializing_if = "BackupMethod::is_dump")]
     pub backup_method: BackupMethod,
-    /// See [`TrialOrder::rate`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
     /// The trial server that held the copy; none: the live server did.
@@ -160,7 +154,6 @@ pub struct Trial {
     /// How it ended; none while it is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<TrialEnd>,
-    /// What else it has observed.
     #[serde(default, skip_serializing_if = "TrialReport::is_empty")]
     pub report: TrialReport,
 }
@@ -177,7 +170,6 @@ pub struct TrialEnd {
 /// The last trial of each database.
 pub type Trials = BTreeMap<DatabaseName, Trial>;
 
-/// What people are told of trials.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tried {
     /// Whose host tries; none where several were asked.
@@ -197,7 +189,6 @@ pub struct Tried {
 }
 
 impl TrialOrder {
-    /// Every database that it migrates.
     pub fn databases(&self) -> impl Iterator<Item = &DatabaseName> {
         self.upgrades.iter().flat_map(|upgrade| self.targets.migrated_by(&upgrade.database))
     }
@@ -224,7 +215,6 @@ pub enum TrialVerdict {
 }
 
 impl TrialVerdict {
-    /// The word in JSON and in the audit.
     pub const fn as_str(self) -> &'static str {
         match self {
             TrialVerdict::Succeeded => "succeeded",
@@ -352,7 +342,6 @@ fn counting<'t>(plan: &Plan, trials: &'t TrialHistory, now: LogTime) -> Vec<(Dat
     found
 }
 
-/// Why trials speak against an upgrade of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrialObjection {
     /// One has not ended on this member.
@@ -457,7 +446,6 @@ fn steps_for<'p>(plan: &'p mut Plan, database: &DatabaseName, part: TrialPart) -
         .collect()
 }
 
-/// One trial as a line for people.
 fn told(database: &DatabaseName, trial: &Trial) -> String {
     let Some(end) = &trial.end else { return format!("{database}: running on {}", trial.on) };
     let came = match end.verdict {

@@ -11,14 +11,10 @@ const NEVER_SLOW: Millis = Millis::from_secs(10);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PageStatus {
     pub path: String,
-    /// From the running release.
     pub old: Option<u16>,
-    /// From the new one.
     pub new: Option<u16>,
-    /// More about the former.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_detail: Option<PageDetail>,
-    /// More about the latter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_detail: Option<PageDetail>,
 }
@@ -28,7 +24,6 @@ pub struct PageStatus {
 pub struct PageDetail {
     /// Until the last answer of its redirects.
     pub took: Millis,
-    /// Whether the redirects do not end.
     pub loops: bool,
     /// The scripts and style sheets that it names.
     pub assets: u32,
@@ -42,11 +37,9 @@ pub struct PageDetail {
 pub enum PageFault {
     /// It gets an error, or no answer.
     Status,
-    /// It redirects without end.
     Loops,
     /// Its scripts and style sheets are gone.
     Assets,
-    /// It takes many times as long.
     Slow,
 }
 

@@ -17,7 +17,6 @@ pub struct TrialReport {
     pub release: String,
     /// What the migration changed: tables first, then rows, columns and indexes.
     pub changes: Vec<SchemaChange>,
-    /// How many more there are.
     pub more_changes: u64,
     /// The tables that lost all or most of their rows; none if rows were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,7 +38,6 @@ pub struct TrialReport {
     /// What installing the release took, where that is more than changing a link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch_took: Option<crate::time::Millis>,
-    /// What staging the release took.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage_took: Option<crate::time::Millis>,
     /// How many tables the database has before the migration.
@@ -51,7 +49,6 @@ pub struct TrialReport {
     pub notes: Vec<String>,
     /// The error lines of what failed, or of a migration that reported success.
     pub errors: Vec<String>,
-    /// The schema version before and after the migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema: Option<(String, String)>,
     /// The files that the migration wrote; none if it did not finish.
@@ -63,7 +60,6 @@ pub struct TrialReport {
     /// The disks whose free space nobody has stated, and what the copy needs there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_space: Option<String>,
-    /// The pages that were asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pages: Vec<super::PageStatus>,
     /// Whether `trial.smoke` succeeded; none if it did not run.
@@ -117,7 +113,6 @@ pub struct WrittenFiles {
     /// The same for what it only renamed, or gave other permissions. No copy of those is needed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<String>,
-    /// Whether these are all.
     pub complete: bool,
     /// Directories on local disks in which it changed more than the other members can be sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -161,13 +156,10 @@ impl WrittenFiles {
 pub enum StartState {
     /// Its health check has no result yet.
     Starting,
-    /// It passed.
     Healthy,
-    /// It did not.
     Unhealthy,
 }
 
-/// One thing that the migration changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchemaChange {
     /// `table`, `column`, `index`, `rows` or `other`.

@@ -13,7 +13,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// PgBouncer's.
 const POOLER_PORT: u16 = 6432;
 
 /// The sandbox is thrown away, so nothing in it needs time to stop.
@@ -21,11 +20,9 @@ const STOP_WAIT: Millis = Millis(200);
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TrialSetup {
-    /// See [`super::TrialReport::release`].
     pub release: String,
     /// From the cluster file.
     pub settings: TrialSettings,
-    /// See [`crate::observe::HostFacts::free_space`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub free_space: BTreeMap<DatabaseName, u64>,
     /// Links that are switched before the migration.

@@ -16,7 +16,6 @@ impl Plan {
         self.steps.iter().filter(move |step| step.who == who).map(|step| &step.action)
     }
 
-    /// How a member stages the new release.
     pub fn stage_of(&self, member: &MemberName) -> Option<&StageRelease> {
         self.actions_of(member).find_map(|action| match action {
             Action::StageRelease(stage) => Some(stage),

@@ -14,11 +14,8 @@ use crate::{
 /// Some steps that belong together; one line of the plan for people.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Stage {
-    /// Its name.
     pub name: String,
-    /// For people.
     pub about: String,
-    /// What it waits for.
     pub wait: Wait,
     /// Members (or databases) pass one after another.
     pub serial: bool,
@@ -50,7 +47,7 @@ impl Stage {
         }
     }
 
-    /// What is told of one of its steps. A proof or a command does not say what it is for; the stage does, if it holds nothing else.
+    /// What is told of one of its steps. A check or a command does not say what it is for; the stage does, if it holds nothing else.
     pub fn tells<'a>(&'a self, step: &'a StepTemplate) -> &'a str {
         let mute = |s: &StepTemplate| matches!(s.kind, ActionKind::Prove | ActionKind::Run);
         let by_stage = step.about.is_empty() && step.by_hand.is_empty() && self.steps.iter().all(mute);
@@ -58,7 +55,6 @@ impl Stage {
     }
 }
 
-/// What a stage waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wait {
     /// Everything before it.
@@ -70,16 +66,13 @@ pub enum Wait {
 /// Members with a label, or all others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Members {
-    /// The label's key in the cluster file.
     pub label: String,
-    /// Its value.
     pub value: String,
     /// Those that have it; else those that have not.
     pub has: bool,
 }
 
 impl Members {
-    /// Whether a member is one of them.
     pub fn hold(&self, member: &MemberSpec) -> bool {
         (member.labels.get(&self.label) == Some(&self.value)) == self.has
     }
@@ -88,30 +81,25 @@ impl Members {
 /// What a step is repeated for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum On {
-    /// Each member.
     Each,
-    /// Each database.
     Database,
-    /// Each database, done by the holder of its grant.
+    /// Each database, on its migrating node.
     MigratingNode,
 }
 
-/// A step of a profile.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepTemplate {
-    /// What is done.
     pub kind: ActionKind,
-    /// For whom.
     pub on: On,
     /// When it is part of the plan.
     pub when: Condition,
     /// On which members alone; none: on each.
     pub members: Option<Members>,
-    /// Details of the kinds that have some.
     pub with: With,
-    /// Proofs: of a `prove` step itself, of `run` that it was done, of others in a proof step of their own after it.
+    /// Checks: those of a `prove` step itself; for `run`, that it was done; for other kinds, a step of their own
+    /// that follows.
     pub prove: Option<ProofTemplate>,
-    /// What a person does: of a `prove` step to make its proofs pass, of `upgrade-database` while its command waits.
+    /// What a person does: of a `prove` step to make its checks pass, of `upgrade-database` while its command waits.
     pub by_hand: Vec<Template>,
     /// How it is undone, for people.
     pub undo: String,
@@ -148,23 +136,17 @@ impl StepTemplate {
     }
 }
 
-/// Details of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum With {
-    /// None.
     Nothing,
-    /// Of `upgrade-database`.
     Upgrade {
-        /// The vendor's tool.
         command: CommandTemplate,
         /// Whether it can go on with a half-done upgrade.
         resumes: Template,
         /// For a tool that is the application itself, started for the first time.
         until: Option<UntilTemplate>,
     },
-    /// Of `run`.
     Run {
-        /// What to run.
         command: CommandTemplate,
         /// For a command that would go on serving.
         until: Option<UntilTemplate>,
@@ -175,18 +157,14 @@ pub enum With {
     Server(crate::spec::ServerSetting),
     /// Of a `run` that the planner adds.
     Planned(crate::step::action::RunCommand),
-    /// Of `copy-files`.
     Copy {
-        /// The directory that is read.
         from: Template,
-        /// The directory that is made.
         to: Template,
         /// Whether most of it is copied while users work.
         ahead: Template,
     },
     /// Of the `copy-files` that the planner puts before the outage for that.
     CopyAhead {
-        /// The directory that is read.
         from: Template,
         /// The directory that a later step makes.
         to: Template,

@@ -17,7 +17,6 @@ use toml::de::DeValue;
 const WINDOWS_MAX: u32 = 65_535;
 
 impl Context {
-    /// A command that must be there.
     pub(super) fn need_command(
         &self,
         table: &Section<'_>,

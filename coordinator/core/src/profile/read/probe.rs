@@ -1,4 +1,5 @@
-//! Proofs of a profile: `prove = [{ http = "…" }, …]` or `until = […]`, with `settle` and `interval`.
+//! Health checks of a profile: `prove = [{ http = "…" }, …]` or `until = […]`, with `settle` and
+//! `interval`.
 
 use super::Context;
 use crate::{
@@ -14,7 +15,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 impl Context {
-    /// The proofs of a step, if it has any.
+    /// The health checks of a step, if it has any.
     pub(super) fn proof(&self, step: &Section<'_>, place: TemplatePosition) -> Option<ProofTemplate> {
         let (settle, interval) = self.pace(step);
         let within = self.text_or(step, "within", "5min", TemplatePosition::PLAIN);

@@ -56,7 +56,6 @@ pub(super) fn service(table: &Section<'_>, context: &Context) -> Option<ServiceT
     }
 }
 
-/// Kinds of `[[service]]`.
 #[derive(Clone, Copy)]
 enum Kind {
     Process,

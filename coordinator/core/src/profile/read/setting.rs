@@ -13,7 +13,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Keys under which Lockkeeper itself owes something: `MEMBER/service`, `DATABASE/door`.
+/// Keys of Lockkeeper's own temporary changes: `MEMBER/service`, `DATABASE/door`.
 const TAKEN: [&str; 2] = ["service", "door"];
 
 pub(super) fn list(top: &Section<'_>, context: &Context) -> Vec<SettingTemplate> {
@@ -66,7 +66,6 @@ fn setting(item: &Item<'_>, context: &Context, names: &mut BTreeSet<SettingName>
 }
 
 impl Context {
-    /// The setting that a step names.
     pub(super) fn setting_of(&self, step: &Section<'_>) -> Option<&SettingTemplate> {
         let with = step.need("with", "write with = { setting = \"NAME\" }")?.table()?;
         let item = with.need("setting", "write setting = \"NAME\"")?;

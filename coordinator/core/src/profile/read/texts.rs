@@ -88,7 +88,6 @@ impl Context {
         uses.insert(key.to_owned(), known);
     }
 
-    /// A template that must be there.
     pub(super) fn need_text(
         &self,
         table: &Section<'_>,

@@ -40,7 +40,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
             record.phase = StepPhase::Pending;
         }
     }
-    // A set that was put back between two grants stays there.
+    // A backup that was restored between two migration attempts stays there.
     let restored: Vec<(DatabaseName, Vec<StepPhase>)> = rollout
         .grants
         .iter()

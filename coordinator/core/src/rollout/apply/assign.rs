@@ -30,7 +30,8 @@ pub(super) fn assign(
     if !shutting && !again {
         check_direction(rollout, &step)?;
     }
-    // What has failed since, or was begun anew by a recovery, keeps its place behind the steps before it.
+    // What has failed since, or was begun again by a recovery, keeps its place behind the steps before
+    // it.
     let once_more = again && rollout.is_done(id);
     if !shutting && !once_more {
         Survey::of(rollout).check(&step)?;
@@ -67,7 +68,8 @@ pub(super) fn assign(
     let (kind, target, member) = (step.action.kind(), step.target.clone(), member.clone());
     rollout.note(at, Some(id), EventKind::Assigned { kind, target, member, token, again: once_more });
     if step.target.shared().is_some() {
-        // Also where the step carries its grant's older token: every effect has a mark of its own.
+        // Also where the step carries its migration attempt's older token: every effect has a mark
+        // of its own.
         let (plan, token) = (rollout.plan.clone(), Token { generation: rollout.generation, index: at.index });
         let mark = Mark::new(token, &state.audit, at.id);
         Arc::make_mut(&mut state.marks).add(plan.targets.databases.keys(), mark);

@@ -67,7 +67,8 @@ pub(super) fn turn_back(rollout: &mut Rollout, decision: Decision) {
             record.phase = StepPhase::NotNeeded;
         }
     }
-    // A failed step of the way forward is of no more concern, but a grant that could not be closed is.
+    // A failed step of the way forward is of no more concern, but a migration attempt that could not
+    // be closed is.
     for step in &plan.steps {
         let closes = matches!(step.action, Action::CloseGrant(_));
         if let Some(record) = rollout.steps.get_mut(&step.id)
@@ -101,7 +102,6 @@ pub(super) fn cancel(state: &mut State, at: &At<'_>, id: StepId, reason: &str) -
     Ok(())
 }
 
-/// Whether a failed step may be tried again.
 pub(in crate::rollout) fn may_retry(rollout: &Rollout, id: StepId) -> Result<(), Rejection> {
     let step = rollout.step(id).ok_or(Rejection::UnknownStep(id))?;
     let verdict = match rollout.phase(id) {
@@ -120,8 +120,8 @@ pub(in crate::rollout) fn may_retry(rollout: &Rollout, id: StepId) -> Result<(),
     if safe { Ok(()) } else { Err(Rejection::RestoreNeeded) }
 }
 
-/// A failed step is taken again; an upgrade with another grant, a proof with another backup, and what a first start has
-/// failed with another start.
+/// A failed step is taken again; an upgrade with another migration attempt, a verification with another backup, and
+/// what a first start has failed with another start.
 pub(super) fn make_ready(rollout: &mut Rollout, at: &At<'_>, id: StepId) {
     if at.observes {
         contradiction::repeat_before(rollout, id);
@@ -140,8 +140,8 @@ pub(super) fn make_ready(rollout: &mut Rollout, at: &At<'_>, id: StepId) {
     }
 }
 
-/// The step that took the set which this proof refused: the same set would be refused again. Its executor leaves it in place
-/// if it is good after all.
+/// The step that took the backup which this verification refused: the same backup would be refused again. Its executor
+/// leaves it in place if it is good after all.
 fn refused_backup(rollout: &Rollout, proof: StepId) -> Option<StepId> {
     let Action::ProveBackup(refused) = &rollout.step(proof)?.action else { return None };
     let took = |step: &&Step| matches!(&step.action, Action::Backup(taken) if taken.set == refused.set);
@@ -174,8 +174,9 @@ pub(super) fn halt(
     Ok(())
 }
 
-/// In a halt, whoever closes a grant is missed. Nobody else may do that before it is back or left out, so it is said of the step;
-/// the halt keeps its cause, by which people or the plan decide once the grant is closed.
+/// The agent that closes a migration attempt goes missing during a halt. Nobody else may close it before that agent is back or
+/// excluded, so this is noted on the step; the halt keeps its cause, by which people or the plan decide once the attempt is
+/// closed.
 fn missed(rollout: &mut Rollout, at: &At<'_>, cause: &HaltCause) {
     let (member, id, text) = match cause {
         HaltCause::MemberLost { member, step } => (member, step, text::member_lost(member, *step)),

@@ -296,7 +296,7 @@ fn stopped_before(rollout: &Rollout, member: &MemberName, counts_first_start: bo
             Action::StartService(_) if about(step) == Some(member) && record.attempt.0 > 0 => stop = None,
             // The upgrade of some products is their first start.
             Action::UpgradeDatabase(upgrade) if upgrade.until.is_some() && counts_first_start => {
-                // Who held an earlier grant is not known any more.
+                // Who made an earlier migration attempt is not known any more.
                 let held = rollout.grants.get(&upgrade.database).is_some_and(|grant| grant.member == *member);
                 if held || record.attempt.0 > 1 {
                     stop = None;

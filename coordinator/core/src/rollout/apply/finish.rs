@@ -34,7 +34,6 @@ pub(in crate::rollout) fn may_finish(rollout: &Rollout) -> Result<(), Rejection>
     standbys::holds_end(rollout).map_or(Ok(()), |(step, _)| Err(Rejection::Unsettled(step)))
 }
 
-/// Whether everything is settled, or what is not.
 pub(in crate::rollout) fn is_all_done(rollout: &Rollout) -> Result<(), Rejection> {
     if let Some(open) = rollout.way_steps().iter().find(|s| !rollout.is_settled(s.id)) {
         return Err(Rejection::Unsettled(open.id));

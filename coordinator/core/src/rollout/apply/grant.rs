@@ -1,4 +1,4 @@
-//! Electing the upgrader, and what the end of a grant means.
+//! Electing the upgrader, and what the end of a migration attempt means.
 
 use super::{At, active_is};
 use crate::{
@@ -78,12 +78,10 @@ pub(super) fn elect(
     Ok(())
 }
 
-/// The first step of a database's grant.
 pub(in crate::rollout) fn first_step<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Option<&'a Step> {
     rollout.plan.steps.iter().find(|s| s.grant.as_ref() == Some(database))
 }
 
-/// The step that upgrades a database.
 pub(in crate::rollout) fn upgrade_step<'a>(
     rollout: &'a Rollout,
     database: &DatabaseName,
@@ -171,13 +169,15 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
         grant.verdict = Some(left);
     }
     let failed = matches!(rollout.phase(upgrade.id), Some(StepPhase::Failed { .. }));
-    // A person may still record a finished upgrade as done; then the other steps of the grant are done as well.
+    // A person may still record a finished upgrade as done; then the other steps of the migration attempt are
+    // done as well.
     if !(failed && left == Verdict::Finished) {
         begin_anew(rollout, database);
     }
 }
 
-/// What a database reads after its set was put back between two grants: it must be untouched again. Answers what is wrong.
+/// What a database reads after its backup was restored between two migration attempts: it must be unmodified again.
+/// Answers what is wrong.
 pub(super) fn renewed(
     rollout: &mut Rollout,
     at: &At<'_>,
@@ -212,7 +212,8 @@ fn never_begun(rollout: &Rollout, upgrade: &Step) -> bool {
         && matches!(&upgrade.action, Action::UpgradeDatabase(action) if action.schema.before.is_empty())
 }
 
-/// The steps around the upgrade belong to one grant: with the next one they are made again. What failed stays failed.
+/// The steps around the upgrade belong to one migration attempt: with the next one they are made again. What failed
+/// stays failed.
 pub(super) fn begin_anew(rollout: &mut Rollout, database: &DatabaseName) {
     let again: Vec<_> = rollout
         .plan

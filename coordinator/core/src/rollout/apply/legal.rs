@@ -6,7 +6,6 @@ use crate::rollout::{
     state::{Rollout, Status},
 };
 
-/// A rollout's status without its details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
 pub enum StatusKind {
     Running,
@@ -31,7 +30,6 @@ impl StatusKind {
     }
 }
 
-/// What the table says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Legality {
     /// Looked at further.
@@ -53,7 +51,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop | C::TrialEnded, _) => Possible,
         (C::LinkIssue | C::CredentialRevoke | C::RenewalPermit | C::Removed | C::Dumped, _) => Possible,
         (C::SetCluster | C::Include | C::AcceptSchema, None) => Possible,
-        // What the file says of the same members may be mended for an amended plan.
+        // What the file says of the same members may be corrected for an amended plan.
         (C::SetCluster, Some(S::Paused | S::Halted)) => Possible,
         // Whoever comes back needs an upgrade of its own, which the plan that goes on without it does not hold.
         (C::SetCluster | C::Include | C::AcceptSchema, Some(_)) => NeedsNone,
@@ -104,7 +102,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::Halt, Some(_)) => Possible,
         (C::Finish, Some(S::Running | S::Aborting | S::Restoring)) => Possible,
         (C::Finish, Some(S::Paused | S::Halted)) => WrongState,
-        // Before the next grant is given, a person may still name another successor.
+        // Before the next migration attempt begins, a person may still name another successor.
         (C::Takeover, Some(S::Running | S::Paused | S::Halted)) => Possible,
         (C::Takeover, Some(S::Aborting | S::Restoring)) => WrongState,
         (C::Regrant | C::AutoRollback, Some(S::Halted)) => Possible,

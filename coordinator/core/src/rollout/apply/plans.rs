@@ -184,7 +184,7 @@ pub(super) fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// It rests on the cluster file in force.
+/// It must rest on the current cluster file.
 pub(in crate::rollout) fn check_config(state: &State, plan: &Plan) -> Result<(), Rejection> {
     let stale = |cause| Err(Rejection::StalePlan(cause));
     let bound = &plan.bound;

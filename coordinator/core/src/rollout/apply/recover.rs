@@ -125,8 +125,8 @@ fn look_anew(rollout: &mut Rollout, lost: &BTreeSet<MemberName>) {
 
 /// Whether a done step must be seen again.
 fn stands(rollout: &Rollout, step: &Step, lost: &BTreeSet<MemberName>, by_lost: bool) -> bool {
-    // A drain, a stop and a lockout stay in force until they are reverted. The lockout is repeated with a token of
-    // the new generation, which claims that generation in the fencing table before any migration attempt.
+    // A drain, a stop and a lockout remain until they are reverted. The lockout is repeated with a token of the
+    // new generation, which claims that generation in the fencing table before any migration attempt.
     let holds = step
         .makes_change
         .as_ref()

@@ -30,7 +30,8 @@ pub(super) fn record(rollout: &mut Rollout, at: &At<'_>, step: &Step, token: Tok
     let fact =
         Fact { step: step.id, token, timeline: seen.timeline, position: seen.position, replicated: false };
     let history = rollout.databases.entry(database.clone()).or_default();
-    // Hosts prove steps only on the known timeline. Should one not, the change of primary is still to be reported.
+    // Hosts verify steps only on the known timeline. Should one not, the change of primary is still to be
+    // reported.
     if history.timeline().is_none_or(|known| known == seen.timeline) {
         history.observe(seen, at.time);
     }

@@ -30,7 +30,8 @@ pub(super) fn restore(
     if let Some(grant) = rollout.grants.values().find(|g| g.state != GrantState::Closed) {
         return Err(Rejection::GrantOpen(grant.member.clone()));
     }
-    // A set that is being put back between two grants ends first: the same steps begin anew.
+    // A backup that is being restored between two migration attempts ends first: the same steps
+    // begin again.
     let under_way = |step: &&Step| matches!(rollout.phase(step.id), Some(StepPhase::Assigned { .. }));
     let begins = rollout.way() != Direction::Restore;
     if begins && let Some(step) = rollout.plan.restore.iter().find(under_way) {
@@ -90,7 +91,7 @@ pub(super) fn begin_steps(rollout: &mut Rollout, ids: &[StepId], begins: bool) {
 /// The code of an agent that could not even look, and so did nothing.
 const STATE_UNKNOWN: &str = "LK6105";
 
-/// Whether a step would change a member's own setting that nobody has begun to give back. It could not even be read where an
+/// Whether a step would change a member's own setting that nobody has begun to revert. It could not even be read where an
 /// upgrade has removed what it belongs to.
 fn is_changed(rollout: &Rollout, step: &Step) -> bool {
     let unseen = |phase: &StepPhase| matches!(phase, StepPhase::Failed { code, .. } if code == STATE_UNKNOWN);

@@ -25,12 +25,11 @@ use crate::{
     stored::v1::text,
 };
 
-/// What a take-over would do now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::rollout) enum Takeover {
-    /// Another grant, with a higher token.
+    /// Another migration attempt, with a higher token.
     Further,
-    /// The proven set is put back, then another grant.
+    /// The verified backup is restored, then another migration attempt.
     Restored,
     /// The upgrade is recorded as done.
     Record,
@@ -138,8 +137,8 @@ fn not_done<'a>(
     }
 }
 
-/// Whether the proven set may take the database's place before another grant. Nothing may be lost by it, and what is read
-/// afterwards must be able to say that the database is untouched.
+/// Whether the verified backup may take the database's place before another migration attempt. Nothing may be lost by it,
+/// and what is read afterwards must be able to say that the database is unmodified.
 pub(in crate::rollout) fn may_restore_first(
     rollout: &Rollout,
     database: &DatabaseName,
@@ -166,7 +165,8 @@ pub(in crate::rollout) fn may_restore_first(
     Ok(())
 }
 
-/// Whether the plan lets another grant follow the lost one without a person, and what goes before it.
+/// Whether the plan lets another migration attempt follow the lost one without a person, and what
+/// goes before it.
 pub(in crate::rollout) fn may_regrant(
     rollout: &Rollout,
     database: &DatabaseName,
@@ -241,7 +241,8 @@ fn check_successor(
     Ok(())
 }
 
-/// Every step of the grant is made ready for the next one, and those that put the set back before it.
+/// Every step of the migration attempt is made ready for the next one, and those that restore the
+/// backup before it.
 fn further(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName, way: Takeover) {
     let ids: Vec<_> = rollout.plan.set_back(database).map(|step| step.id).collect();
     if let Some(grant) = rollout.grants.get_mut(database) {

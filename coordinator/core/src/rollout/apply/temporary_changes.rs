@@ -30,7 +30,7 @@ pub(super) fn intent(
     if !rollout.lets_begin(attempt.step) && !step.is_some_and(|step| stays_out(rollout, step)) {
         return Err(Rejection::WrongState { status: rollout.status().word().to_owned() });
     }
-    // Nobody gives back what is taken from a member that is left out: whoever left it out answers for that.
+    // Nobody reverts changes to an excluded member: whoever excluded it answers for them.
     let left_out = step.and_then(|s| rollout.excluded_by(s)).map(Exclusion::accepts);
     let Some(key) = step.and_then(|s| s.makes_change.clone()) else {
         return Err(Rejection::NothingToRevert(ChangeKey(format!("step {}", attempt.step))));

@@ -27,15 +27,10 @@ const STALLED_AFTER: Millis = Millis::from_secs(20);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FactKind {
-    /// Clients are locked out.
     Lockout,
-    /// The backup is verified.
     Backup,
-    /// A migration attempt has ended, well or not.
     Migration,
-    /// The backup is restored.
     Restore,
-    /// Clients may connect again.
     Unlock,
 }
 
@@ -54,9 +49,7 @@ impl FactKind {
 /// Where a fact is in the database's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fact {
-    /// The step that established it.
     pub step: StepId,
-    /// That step's token.
     pub token: Token,
     /// The primary's timeline then.
     pub timeline: u64,
@@ -73,7 +66,6 @@ pub struct History {
     pub revision: u64,
     /// The last observation, with standbys that have vanished since an earlier one.
     pub seen: Option<Replication>,
-    /// When it was recorded.
     pub seen_at: LogTime,
     /// When the wait for standbys began, or one that is waited for last advanced.
     pub progress_at: LogTime,
@@ -109,7 +101,6 @@ impl History {
         self.seen.iter().flat_map(|seen| &seen.standbys)
     }
 
-    /// Whether a person has excluded this server.
     pub fn excludes(&self, name: &str) -> bool {
         self.excluded.contains_key(name)
     }

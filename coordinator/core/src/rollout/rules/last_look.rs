@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LastLook {
-    /// The agents are asked.
     UnderWay,
     /// This would stop the rollout with users out.
     Stops(String),

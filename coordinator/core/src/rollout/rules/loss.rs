@@ -1,7 +1,7 @@
 //! What a restore gives up: rows that members at the new version wrote and acknowledged before they were taken out.
 //!
-//! The counting is done where the database is, when all members are proven stopped; here is only what it means. A
-//! count is of rows written, so it is never below the number of acknowledged writes.
+//! The counting is done where the database is, when all members are verified as stopped; here is only what it
+//! means. A count is of rows written, so it is never below the number of acknowledged writes.
 
 use super::{Refusal, Survey, Wait};
 use crate::rollout::advice::{Advice, Choice};

@@ -42,7 +42,6 @@ pub(super) struct Wait {
     /// A [`Word`](super::word::Word) or an agent's code; each has a page.
     pub code: String,
     pub text: String,
-    /// Who can end it.
     pub owner: Owner,
     /// How, the best first.
     pub actions: Vec<Advice>,
@@ -87,14 +86,13 @@ impl<'a> Refusal<'a> {
         Self { rejection, wait: Box::new(wait) }
     }
 
-    /// What people read.
     pub fn wait(self, facts: &Facts) -> Wait {
         (self.wait)(facts, self.rejection.to_string())
     }
 }
 
-/// One look at all steps, shared by the rules: without it every step of a tick would look at all others again, and a tick of a
-/// thousand members would take minutes.
+/// One pass over all steps, shared by the rules: without it every step of a tick would look at all others again, and a tick of
+/// a thousand members would take minutes.
 pub(super) struct Survey<'a> {
     rollout: &'a Rollout,
     frontier: order::Frontier,

@@ -83,7 +83,7 @@ impl Frontier {
         let before = if between_grants {
             self.renewal_waits_for(rollout, step)
         } else {
-            // What belongs to a grant also waits for the set that goes before it.
+            // What belongs to a migration attempt also waits for the backup that goes before it.
             let renewed = || step.grant.as_ref().and_then(|database| rollout.open_renewal_step(database));
             self.waits_for(rollout, way, step).or_else(renewed)
         };
@@ -97,7 +97,8 @@ impl Frontier {
         before.or(any.copied()).or(busy)
     }
 
-    /// A step between two grants comes after all that the first step of a grant comes after, and after those before it.
+    /// A step between two migration attempts comes after all that the first step of a migration attempt comes after,
+    /// and after those before it.
     fn renewal_waits_for(&self, rollout: &Rollout, step: &Step) -> Option<StepId> {
         let Target::Database(database) = &step.target else { return None };
         let before = grant_first_step(rollout, database)
@@ -105,8 +106,8 @@ impl Frontier {
         before.or_else(|| rollout.open_renewal_step(database).filter(|open| *open < step.id))
     }
 
-    /// An open step that this one comes after, however far before. The nearest alone do not tell: a recovery begins done
-    /// steps anew, and what was done after them is believed still.
+    /// An open step that this one comes after, however far before. The nearest alone do not tell: a recovery repeats
+    /// done steps, and what was done after them is believed still.
     fn waits_for(&self, rollout: &Rollout, way: Direction, step: &Step) -> Option<StepId> {
         // Steps wait for lower numbers of their own way only, so nothing below the first open one matters.
         let first = *self.open.get(&way)?;

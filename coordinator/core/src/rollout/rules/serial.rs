@@ -37,7 +37,7 @@ fn turn_mark(run: &str) -> String {
 }
 
 /// Records whose turn it is in each run, before a recovery makes steps of other members pending again. The steps alone do not tell
-/// a member that starts anew since an earlier recovery from one that still has to.
+/// a member that starts again since an earlier recovery from one that still has to.
 pub(in crate::rollout) fn keep_turns(rollout: &mut Rollout) {
     let runs = Runs::of(rollout);
     let serials = rollout.way_steps().iter().filter_map(|step| step.serial.as_ref());
@@ -67,7 +67,6 @@ struct Run<'a> {
     inside: Vec<&'a MemberName>,
     /// Whether some member has passed it to its end. One that is left out has not.
     is_led: bool,
-    /// See [`keep_turns`].
     kept_turn: Option<&'a str>,
 }
 
@@ -79,7 +78,7 @@ struct Pass {
     untried: bool,
     first_done: bool,
     last_done: bool,
-    /// A proof of it is done, and not just of no need.
+    /// A health check of it was done, and not just skipped as unneeded.
     proven: bool,
     /// Its start is repeated, and the earlier one may still be under way.
     restarts: bool,
@@ -111,7 +110,8 @@ impl Pass {
         self.last_done = done;
     }
 
-    /// Whether its member is on the way through, and not one that had passed and begins anew after a recovery.
+    /// Whether its member is on the way through, and not one that had passed and begins again after a
+    /// recovery.
     const fn in_the_midst(&self) -> bool {
         self.untried || self.restarts || (self.first_done && !self.last_done)
     }
@@ -158,7 +158,7 @@ impl<'a> Runs<'a> {
 
 impl<'a> Run<'a> {
     /// Who goes before all others: the one inside. After a recovery there may be several, as what was done on a lost host
-    /// is not believed; then the one that was on its way through ends it before those begin anew.
+    /// is not believed; then the one that was on its way through ends it before those begin again.
     fn goes(&self, first: Option<&'a MemberName>) -> Option<&'a MemberName> {
         let in_the_midst = |member: &&MemberName| self.passes.get(*member).is_some_and(Pass::in_the_midst);
         let mut inside = self.inside.iter().copied();

@@ -1,4 +1,4 @@
-//! Nothing is left to do but what no step of this plan may give back: the old release of an adopted cluster does not fit its
+//! Nothing is left to do but what no step of this plan may revert: the old release of an adopted cluster does not fit its
 //! schema, so an abort leaves it out.
 
 use super::Wait;

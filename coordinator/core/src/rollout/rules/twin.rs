@@ -9,7 +9,8 @@ use crate::rollout::{
 
 pub(super) fn wait(rollout: &Rollout, code: &str, text: &str) -> Wait {
     let cluster = &rollout.plan.bound.cluster_id;
-    // Several steps may have met the other group. An upgrade is tried again only when its grant is closed.
+    // Several steps may have met the other group. An upgrade is tried again only when its migration
+    // attempt is closed.
     let accepted = failed_steps(rollout).find(|step| may_retry(rollout, *step).is_ok());
     let then = match accepted.or_else(|| failed_steps(rollout).next()) {
         Some(step) => Choice::Retry { step },

@@ -64,7 +64,8 @@ fn perhaps_excluded(rollout: &Rollout, blocked: &BlockedReport) -> String {
     )
 }
 
-/// For an agent that is missed while it closes a grant, which everything else waits for.
+/// For an agent that is missed while it closes a migration attempt, which everything else waits
+/// for.
 pub(super) fn missed(rollout: &Rollout, member: &MemberName) -> Vec<Advice> {
     let witness = !rollout.plan.bound.members.contains_key(member);
     let remove = witness.then(|| {

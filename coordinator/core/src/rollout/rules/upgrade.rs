@@ -25,7 +25,7 @@ pub(super) fn failed(
 ) -> Wait {
     let retry = Choice::Retry { step: step.id };
     let lost = rollout.grants.get(database).is_some_and(|grant| grant.lost);
-    // Nobody gets another grant before this one is closed.
+    // Nobody gets another migration attempt before this one is closed.
     let close =
         failed_close(rollout, database).map(|close| Choice::Retry { step: close.id }.after(remedy::FIX));
     match after_grant(rollout, database, code, text) {
@@ -66,7 +66,7 @@ pub(super) fn after_grant(
                 grant.member
             ));
         }
-        // Then a step that puts the set back has failed or been stopped.
+        // Then a step that restores the backup has failed or been stopped.
         GrantState::Closed if grant.restore_first => return None,
         GrantState::Closed => {}
     }
@@ -109,7 +109,7 @@ pub(super) fn after_grant(
     }
 }
 
-/// The step that closes the database's grant, and where it stands.
+/// The step that closes the database's migration attempt, and where it stands.
 fn close<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Option<(&'a Step, &'a StepPhase)> {
     let closes = |s: &&Step| s.grant.as_ref() == Some(database) && s.action.kind() == ActionKind::CloseGrant;
     let close = rollout.plan.steps.iter().find(closes)?;

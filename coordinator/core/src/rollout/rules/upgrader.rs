@@ -15,7 +15,8 @@ pub(super) fn elect(
     step: &Step,
     database: &DatabaseName,
 ) -> Result<Command, Nobody> {
-    // Only the grant's first step asks for an election; the others wait for it by their order.
+    // Only the migration attempt's first step asks for an election; the others wait for it by their
+    // order.
     if grant_first_step(rollout, database).map(|s| s.id) != Some(step.id) {
         return Err((Word::NoGrant, format!("no migration of {database} is in progress")));
     }
@@ -49,7 +50,7 @@ pub(super) fn elect(
 struct UpgraderScore {
     /// Another agent can manage the database's lockout meanwhile. Without that no migration attempt begins.
     manages_lockout: bool,
-    /// It was not lost with the grant before this one.
+    /// It was not lost with the migration attempt before this one.
     not_lost: bool,
     /// Users get to it again. Who was taken out by hand before stays out, and the first one back shall end the outage.
     comes_back: bool,
@@ -61,7 +62,6 @@ struct UpgraderScore {
     not_executor: bool,
     /// Losing the leader and losing the upgrader should be two accidents, not one.
     not_leader: bool,
-    /// The plan's order.
     order: Reverse<usize>,
 }
 

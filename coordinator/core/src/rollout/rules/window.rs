@@ -85,7 +85,7 @@ pub(super) struct Budget<'a> {
     out: bool,
     /// How long it takes to revert the present temporary changes.
     back: Millis,
-    /// How long it takes to give back each setting.
+    /// How long it takes to revert each setting.
     undo: BTreeMap<&'a ChangeKey, u64>,
 }
 

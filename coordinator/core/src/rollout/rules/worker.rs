@@ -13,7 +13,6 @@ use crate::{
     },
 };
 
-/// Why there is nobody.
 pub(super) type Nobody = (Word, String);
 
 /// Who does the step now, or what must be committed before anybody can.
@@ -50,7 +49,7 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
             Who::Member(member) => remedy::or(back, remedy::without(rollout, member)),
             Who::MigratingNode(_) | Who::Executor | Who::ExecutorNotMigrating => vec![back],
         };
-        // Who waits for a grant waits for its first step.
+        // Who waits for a migration attempt waits for its first step.
         Wait { holds: word != Word::NoGrant, ..Wait::for_person(word, text, remedy) }
     })
 }

@@ -90,7 +90,6 @@ impl Rollout {
         self.stop.is_none() && (self.way() == Direction::Forward || self.way_of(step) == self.way())
     }
 
-    /// What it was halted for, if it is.
     pub fn halted(&self) -> Option<&HaltCause> {
         match &self.stop {
             Some(Stop::Halted { cause, .. }) => Some(cause),

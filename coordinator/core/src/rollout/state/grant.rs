@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 /// The right of one member to make one attempt at upgrading one database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The migrating node.
     pub member: MemberName,
-    /// Its token; carried by every step of the grant.
+    /// Its token; carried by every step of the migration attempt.
     pub token: Token,
     pub since: LogTime,
     pub state: GrantState,
@@ -22,10 +21,11 @@ pub struct Grant {
     /// The state in which the database was found when the attempt was closed, unless the migration was done.
     #[serde(default)]
     pub verdict: Option<Verdict>,
-    /// How many grants before it were given by the plan's policy, without a person.
+    /// How many migration attempts before it were started by the plan's policy, without a person.
     #[serde(default)]
     pub regrants: u32,
-    /// Whether the proven set takes the place of what it left before another grant follows.
+    /// Whether the verified backup takes the place of what it left before another migration attempt
+    /// follows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restore_first: bool,
 }
@@ -33,7 +33,6 @@ pub struct Grant {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GrantState {
-    /// The node may migrate.
     Open,
     /// Its access is being revoked; the migration is over or its node is lost.
     Closing,

@@ -45,7 +45,6 @@ pub struct FailedAttempt {
     pub step: StepId,
     pub attempt: Attempt,
     pub member: MemberName,
-    /// When it was assigned.
     pub began: LogTime,
     pub ended: LogTime,
     pub code: String,

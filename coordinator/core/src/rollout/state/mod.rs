@@ -48,29 +48,23 @@ use std::{
 /// Everything the group agrees on.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct State {
-    /// Last log index that was applied.
     pub applied: LogIndex,
     /// Never falling wall-clock time of the log.
     pub time: LogTime,
-    /// The group's own identity; none before `Init`.
     pub group: Option<GroupIdentity>,
-    /// The cluster file in force.
     pub config: Option<Arc<Config>>,
     pub nodes: BTreeMap<MemberName, Node>,
     /// Open and used join tokens.
     pub join_tokens: BTreeMap<Digest, JoinToken>,
     /// Identities whose certificates are void.
     pub revoked: BTreeSet<(MemberName, Incarnation)>,
-    /// Signatures by plan.
     pub approvals: BTreeMap<PlanHash, Vec<Approval>>,
     pub rollout: Option<Rollout>,
     /// Finished rollouts, newest last.
     pub history: VecDeque<Arc<Rollout>>,
     /// Answers to the latest requests, oldest first.
     pub requests: VecDeque<(RequestId, Reply)>,
-    /// Head of the audit chain.
     pub audit: AuditHead,
-    /// Who may speak.
     #[serde(default)]
     pub trust: Trust,
     /// The last time a person opened the boot guard, by host.
@@ -105,7 +99,6 @@ pub struct Submission {
     pub plan: Arc<Plan>,
     pub by: Actor,
     pub at: LogTime,
-    /// Who withdrew or rejected it.
     pub withdrawn: Option<Decision>,
 }
 
@@ -117,7 +110,6 @@ pub struct GroupIdentity {
     pub generation: Generation,
 }
 
-/// The cluster file in force.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Config {
     /// Counts the files that were applied, from 1.
@@ -127,7 +119,6 @@ pub struct Config {
     pub text: String,
     /// Text of a profile that is not built in.
     pub profile: String,
-    /// The checked content.
     pub spec: ClusterSpec,
     pub at: LogTime,
 }
@@ -153,7 +144,6 @@ pub struct Node {
 /// A join token, by the digest of its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinToken {
-    /// Whom it lets in.
     pub member: MemberName,
     pub expires: LogTime,
     pub used: Option<LogTime>,

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 
-/// Writes the map as a list of pairs.
 pub fn serialize<K: Serialize, V: Serialize, S: Serializer>(
     map: &BTreeMap<K, V>,
     to: S,
@@ -11,7 +10,6 @@ pub fn serialize<K: Serialize, V: Serialize, S: Serializer>(
     to.collect_seq(map.iter())
 }
 
-/// Reads a list of pairs.
 pub fn deserialize<'de, K, V, D>(from: D) -> Result<BTreeMap<K, V>, D::Error>
 where
     K: Deserialize<'de> + Ord,

@@ -44,15 +44,12 @@ pub struct Rollout {
     pub steps: BTreeMap<StepId, StepRecord>,
     /// By step the last attempt that a person cancelled.
     pub cancelled: BTreeMap<StepId, Attempt>,
-    /// Executors of shared targets.
     pub executors: BTreeMap<SharedTarget, MemberName>,
-    /// Upgrade grants by database: the latest of each.
+    /// Migration attempts by database: the latest of each.
     pub grants: BTreeMap<DatabaseName, Grant>,
     /// Who makes the next attempt at a database, where a person's take-over said so.
     pub successors: BTreeMap<DatabaseName, MemberName>,
-    /// Whom it goes on without.
     pub excluded: Excluded,
-    /// Settings that were changed.
     pub temporary_changes: BTreeMap<ChangeKey, TemporaryChange>,
     /// Values that steps left for later ones.
     pub outputs: BTreeMap<String, String>,
@@ -67,7 +64,6 @@ pub struct Rollout {
     pub databases: BTreeMap<DatabaseName, History>,
 }
 
-/// One line of a rollout's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     pub index: LogIndex,

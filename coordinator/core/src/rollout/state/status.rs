@@ -7,26 +7,33 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Status {
-    /// Steps are assigned as they become ready.
     Running,
     /// A person stopped it at a step boundary.
     Paused(Decision),
     /// Something is wrong; drains and lockouts stay as they are.
-    Halted { cause: HaltCause, since: LogTime },
+    Halted {
+        cause: HaltCause,
+        since: LogTime,
+    },
     /// Going back before the point of no return.
     Aborting,
     /// Going back after it.
     Restoring,
-    /// Everybody is proven at the target version.
-    Completed { at: LogTime },
-    /// Everything was given back.
-    Aborted { at: LogTime },
+    /// Everybody has passed its health check at the target version.
+    Completed {
+        at: LogTime,
+    },
+    /// Every temporary change was reverted.
+    Aborted {
+        at: LogTime,
+    },
     /// The old version serves again, on the restored set.
-    Restored { at: LogTime },
+    Restored {
+        at: LogTime,
+    },
 }
 
 impl Status {
-    /// The word used in views and rejections.
     pub fn word(&self) -> &'static str {
         super::names::RolloutState::from(self).as_str()
     }

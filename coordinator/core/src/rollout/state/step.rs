@@ -21,26 +21,20 @@ pub enum StepPhase {
     /// An agent has it.
     Assigned {
         member: MemberName,
-        /// Fencing token.
         token: Token,
         at: LogTime,
         /// What keeps it from going on.
         blocked: Option<BlockedReport>,
     },
-    /// Proven.
     Done {
         member: MemberName,
         token: Token,
-        /// When it was assigned.
         began: LogTime,
-        /// When its outcome was committed.
         ended: LogTime,
-        /// What proves it.
         evidence: String,
         /// The real action's begin and end by the acting host's wall clock.
         action_ms: Option<(u64, u64)>,
     },
-    /// Its last attempt failed.
     Failed {
         member: MemberName,
         token: Token,
@@ -50,7 +44,7 @@ pub enum StepPhase {
         /// The state in which the database was found.
         verdict: Option<Verdict>,
     },
-    /// Nothing to give back.
+    /// Nothing to revert.
     NotNeeded,
 }
 
@@ -63,7 +57,6 @@ impl StepPhase {
         }
     }
 
-    /// The word used in views.
     pub fn word(&self) -> &'static str {
         super::names::StepState::from(self).as_str()
     }

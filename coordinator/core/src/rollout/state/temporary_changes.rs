@@ -1,21 +1,19 @@
-//! Settings that were changed and are given back.
+//! Settings that were changed and are reverted.
 
 use crate::{ids::StepId, time::LogTime};
 use serde::{Deserialize, Serialize};
 
-/// One setting that was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TemporaryChange {
     /// The value before the first change.
     pub captured: String,
-    /// The step that changed it.
     pub step: StepId,
     pub since: LogTime,
     pub state: RevertState,
 }
 
 impl TemporaryChange {
-    /// Of a balancer's server: somebody had taken it out before, so it is given back like that and gets no users.
+    /// Of a balancer's server: somebody had taken it out before, so it is left like that and gets no users.
     pub fn was_out(&self) -> bool {
         was_out(&self.captured)
     }
@@ -26,7 +24,6 @@ pub fn was_out(captured: &str) -> bool {
     ["drain", "maint"].contains(&captured)
 }
 
-/// Whether a temporary change has been reverted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RevertState {
@@ -35,7 +32,7 @@ pub enum RevertState {
     /// Changed for certain.
     #[serde(rename = "owed")]
     ToRevert,
-    /// Given back and read back.
+    /// Reverted and read back.
     Restored { at: LogTime },
     /// It stays changed, as the plan has it.
     Kept { at: LogTime },
@@ -44,7 +41,7 @@ pub enum RevertState {
 }
 
 impl RevertState {
-    /// Whether it still must be given back.
+    /// Whether it still must be reverted.
     pub const fn is_open(&self) -> bool {
         match self {
             RevertState::Intent | RevertState::ToRevert => true,

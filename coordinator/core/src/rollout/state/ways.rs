@@ -8,7 +8,6 @@ use crate::{
 };
 
 impl Rollout {
-    /// A step of any way.
     pub fn step(&self, id: StepId) -> Option<&Step> {
         // Ids are dense from 1 (the linter's law), first the steps, then the undo steps, then those of the restore.
         let (forward, back) = (self.plan.steps.len(), self.plan.steps.len() + self.plan.undo.len());
@@ -21,7 +20,6 @@ impl Rollout {
         (step.id == id).then_some(step)
     }
 
-    /// Which way a step belongs to.
     pub fn way_of(&self, id: StepId) -> Direction {
         let (forward, back) = (self.plan.steps.len(), self.plan.steps.len() + self.plan.undo.len());
         match usize::try_from(id.0) {

@@ -31,13 +31,14 @@ pub struct Group {
     pub up: BTreeSet<MemberName>,
     pub last_seen: BTreeMap<MemberName, u64>,
     pub leading_since: u64,
-    /// What the schema reads when a grant is closed.
+    /// What the schema reads when a migration attempt is closed.
     pub left: String,
-    /// Whether closing a grant leaves a first start its login. It does not if it had begun to shut the holder out.
+    /// Whether closing an attempt leaves a first start its login. It does not if it had begun to lock the
+    /// migrating node out.
     pub keeps_login: bool,
     /// How the plan's maintenance window stands.
     pub hours: Option<Hours>,
-    /// How the last look before the outage stands.
+    /// How the last check before the outage stands.
     pub last_look: Option<LastLook>,
     /// What the hosts say about an automatic rollback.
     pub rollback_look: Option<LastLook>,
@@ -68,12 +69,11 @@ pub fn person(name: &str, role: Role) -> Actor {
 }
 
 impl Group {
-    /// A group with these nodes enrolled, able to do everything, and the cluster file `text` in force.
+    /// A group with these nodes enrolled, able to do everything, and the cluster file `text` applied.
     pub fn new(text: &str) -> Self {
         Self::with_profile(text, "")
     }
 
-    /// The same with a profile of the site's.
     pub fn with_profile(text: &str, profile: &str) -> Self {
         Self::at_level(FEATURE, text, profile)
     }
@@ -154,7 +154,6 @@ impl Group {
         reply
     }
 
-    /// Commits a command that must take effect.
     pub fn must(&mut self, actor: Option<&Actor>, command: Command) {
         let kind = command.kind();
         match self.commit(actor, command) {
@@ -163,18 +162,17 @@ impl Group {
         }
     }
 
-    /// The plan for the cluster file in force, approved by one and started by another person.
+    /// The plan for the current cluster file, approved by one and started by another person.
     pub fn plan(&self, to: &str) -> Plan {
         self.plan_by(lockkeeper_core::plan::Strategy::Offline, to)
     }
 
-    /// The same with a strategy.
     pub fn plan_by(&self, strategy: lockkeeper_core::plan::Strategy, to: &str) -> Plan {
         let config = self.state.config.as_ref().expect("a cluster file is in force");
         self.planned(&super::observed(&config.spec, "20.6.1", BEFORE), strategy, &super::version(to), None)
     }
 
-    /// The plan by which the active rollout can go on, by the cluster file in force and whatever is seen by now.
+    /// The plan by which the active rollout can go on, by the current cluster file and whatever is seen by now.
     pub fn amended(&self) -> Plan {
         let (rollout, config) =
             (self.state.rollout.as_ref().expect("active"), self.state.config.as_ref().expect("a file"));
@@ -232,7 +230,7 @@ impl Group {
         }
     }
 
-    /// A plan made elsewhere, bound to the cluster file in force here.
+    /// A plan made elsewhere, bound to this group's current cluster file.
     pub fn bound_here(&self, mut plan: Plan) -> Plan {
         let config = self.state.config.as_ref().expect("a cluster file is in force");
         (plan.bound.cluster_version, plan.bound.cluster_digest) = (config.version, config.digest.0.clone());
@@ -309,12 +307,11 @@ impl Group {
         }
     }
 
-    /// Everything agents have to do now.
     pub fn assignments(&self) -> Vec<Assignment> {
         self.up.iter().flat_map(|m| assignments_for(&self.state, m)).collect()
     }
 
-    /// The agent does it well: intent first where something is owed, then the outcome.
+    /// The agent succeeds: it records a temporary change first, if there is one, then the outcome.
     pub fn finish(&mut self, assignment: &Assignment) {
         if !assignment.wanted {
             self.outcome(&assignment.attempt, OutcomeResult::Dropped);

@@ -2,7 +2,6 @@
 
 use proptest::prelude::*;
 
-/// The shape of a cluster.
 #[derive(Debug, Clone)]
 pub struct Shape {
     pub members: usize,
@@ -18,7 +17,7 @@ pub fn shape(members: std::ops::RangeInclusive<usize>) -> impl Strategy<Value = 
     (members, 0_usize..=2, 1_usize..=2, 0_usize..=2, any::<bool>(), any::<bool>()).prop_map(
         |(members, witnesses, databases, balancers, postgres, process)| Shape {
             members,
-            // One member alone cannot work the door of its own grant.
+            // One member alone cannot manage the lockout of its own migration.
             witnesses: if members == 1 { witnesses.max(1) } else { witnesses },
             databases,
             balancers,
@@ -29,7 +28,6 @@ pub fn shape(members: std::ops::RangeInclusive<usize>) -> impl Strategy<Value = 
 }
 
 impl Shape {
-    /// The cluster file.
     pub fn text(&self) -> String {
         let mut out = String::from("cluster = \"made\"\nprofile = \"generic\"\n");
         for i in 1..=self.members {

@@ -42,12 +42,11 @@ pub fn with_members_only(sample: &str) -> String {
         + &String::from_iter(after).replace("unix:/run/haproxy/admin.sock", "tcp://10.77.0.10:9999")
 }
 
-/// How many cases a property tries: as many as `PROPTEST_CASES` says, for a long night, or `usual`.
+/// How many cases a property tries: as many as `PROPTEST_CASES` says, for a long run, or `usual`.
 pub fn cases(usual: u32) -> u32 {
     std::env::var("PROPTEST_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(usual)
 }
 
-/// Reads a cluster file that must be right.
 pub fn cluster(text: &str) -> ClusterSpec {
     cluster_with(text, "")
 }
@@ -100,12 +99,10 @@ pub fn observed(spec: &ClusterSpec, from: &str, schema: &str) -> Observed {
     }
 }
 
-/// Plans for a cluster with the profile it names.
 pub fn plan(spec: &ClusterSpec, observed: &Observed, to: &str) -> Result<(Plan, PlanReport), Report> {
     plan_by(Strategy::Offline, spec, observed, to)
 }
 
-/// The same with a strategy.
 pub fn plan_by(
     strategy: Strategy,
     spec: &ClusterSpec,

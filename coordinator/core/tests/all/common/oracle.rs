@@ -1,4 +1,4 @@
-//! Judges every entry of a log with books of its own. Shares nothing with `apply`.
+//! Checks every entry of a log with books of its own. Shares nothing with `apply`.
 
 use lockkeeper_core::rollout::automatic::Recourse;
 use lockkeeper_core::{
@@ -9,7 +9,7 @@ use lockkeeper_core::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Watches a log go by and judges every entry. Keeps its own books.
+/// Watches a log go by and checks every entry. Keeps its own books.
 #[derive(Default)]
 pub struct Oracle {
     tokens: BTreeMap<DatabaseName, Token>,
@@ -19,15 +19,15 @@ pub struct Oracle {
     no_return: bool,
     restoring: bool,
     accepted: Option<u64>,
-    /// What closing the last grant read.
+    /// What closing the last migration attempt read.
     left: BTreeMap<DatabaseName, Option<String>>,
-    /// Databases whose tool was started under the last grant.
+    /// Databases whose tool was started under the last migration attempt.
     tried: BTreeSet<DatabaseName>,
-    /// Databases whose set goes back before their next grant, with who held the last one.
+    /// Databases whose backup goes back before their next migration attempt, with the node of the
+    /// last one.
     renewed: BTreeMap<DatabaseName, MemberName>,
-    /// Databases whose set is back, and that nobody got a grant of since.
+    /// Databases whose backup is back, with no migration attempt since.
     back: BTreeSet<DatabaseName>,
-    /// Who is left out.
     excluded: BTreeSet<MemberName>,
     /// Whose application is stopped, by the rollout's or another agent's word or a person's.
     stopped: BTreeSet<MemberName>,
@@ -71,7 +71,8 @@ impl Oracle {
             Command::Outcome { attempt, result } => {
                 let Some(step) = rollout.step(attempt.step) else { return };
                 if let (Action::UpgradeDatabase(a), OutcomeResult::Done { .. }) = (&step.action, result) {
-                    // Once the grant of a lost holder is closed its database is judged, and its own late word changes nothing.
+                    // Once the migration attempt of a lost node is closed its database is checked, and its own late word
+                    // changes nothing.
                     let settled =
                         |state: &State| state.rollout.as_ref().is_some_and(|r| r.is_settled(step.id));
                     if settled(after) && !settled(before) {
@@ -195,7 +196,8 @@ impl Oracle {
         }
     }
 
-    /// Somebody decided that the set goes back before the next grant. From here on no abort leads back.
+    /// Somebody decided that the backup goes back before the next migration attempt. From here on no
+    /// abort leads back.
     fn renews(&mut self, rollout: &Rollout, database: &DatabaseName) {
         assert!(!self.running.contains_key(database), "a set goes back with a holder that is not proven out");
         // Said again, it is not done again.
@@ -207,7 +209,7 @@ impl Oracle {
 
     /// Every member ends upgraded, as it was, or left out by name.
     fn nobody_is_forgotten(&self, done: &Rollout) {
-        // An abort gives back what was taken, and proves nobody that was not touched.
+        // An abort reverts the temporary changes, and checks no member that it had left alone.
         if matches!(done.status(), Status::Aborted { .. }) {
             return;
         }
@@ -251,8 +253,8 @@ impl Oracle {
         !upgrade.resumes && left != Some(upgrade.schema.before.as_str())
     }
 
-    /// A step of the restore on the way forward: only what was decided upon, by somebody else than the last holder, while
-    /// everybody is out, stopped and never started again.
+    /// A step of the restore on the way forward: only what was decided upon, by somebody else than the last migrating
+    /// node, while everybody is out, stopped and never started again.
     fn between_grants(&self, old: &Rollout, step: &Step, member: &MemberName) {
         let kind = step.action.kind();
         let Target::Database(database) = &step.target else { panic!("no_silent_way_back: {kind}") };
@@ -337,7 +339,8 @@ impl Oracle {
             }
             Action::RestoreDatabase(_) => {
                 assert!(!self.has_login, "stay_ends: a restore while the first start can log in");
-                // Who is left out cannot be asked to stop; that it does not write is proven at the database.
+                // Who is left out cannot be asked to stop; that it does not write is verified at the
+                // database.
                 let left_out =
                     |a: &Action| matches!(a, Action::StopService(s) if self.excluded.contains(&s.member));
                 self.restores(old, &|old, what| all_done(old, &|a| what(a) && !left_out(a)));
@@ -422,8 +425,8 @@ impl Oracle {
 }
 
 impl Oracle {
-    /// Everybody is out and stopped by the restore itself, nothing of the way forward is under way, the door is shut by
-    /// it, and what is given up was accepted to the row.
+    /// Everybody is out and stopped by the restore itself, nothing of the way forward is under way, it has locked
+    /// clients out, and what is given up was accepted to the row.
     fn restores(&self, old: &Rollout, done: &dyn Fn(&Rollout, &dyn Fn(&Action) -> bool) -> bool) {
         for needed in
             [ActionKind::Drain, ActionKind::StopService, ActionKind::ProveNoWriters, ActionKind::LockOut]

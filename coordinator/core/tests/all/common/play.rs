@@ -1,4 +1,4 @@
-//! Schedules of everything that may happen to a rollout, judged entry by entry.
+//! Schedules of everything that may happen to a rollout, checked entry by entry.
 
 use super::{
     SAMPLE,
@@ -24,7 +24,6 @@ const REWORDINGS: [(&str, &str); 4] = [
     ("max_failures     = 0", "max_failures     = 1"),
 ];
 
-/// What may happen next in a schedule.
 #[derive(Debug, Clone)]
 pub enum Move {
     Lead,
@@ -106,7 +105,6 @@ impl Play {
         Self::of(Group::new(SAMPLE), policy)
     }
 
-    /// The same in another group.
     pub fn of(mut group: Group, policy: OnUpgraderLoss) -> (Self, Plan) {
         let mut plan = group.plan("26.5.0");
         plan.policy.on_upgrader_loss = policy;
@@ -115,7 +113,7 @@ impl Play {
         (Self { group, oracle: Oracle::default(), verified: 0, replayed: State::default() }, plan)
     }
 
-    /// Replays what was committed since the last call from its stored bytes, and judges each entry.
+    /// Replays what was committed since the last call from its stored bytes, and checks each entry.
     pub fn verify(&mut self) {
         for (index, envelope) in &self.group.log[self.verified..] {
             let bytes = stored::encode_envelope(envelope).unwrap();
@@ -227,7 +225,7 @@ impl Play {
         }
     }
 
-    /// Makes these moves, each of them judged, and lets the rollout end; answers how.
+    /// Makes these moves, each of them checked, and lets the rollout end; answers how.
     pub fn play_out(&mut self, schedule: &[Move]) -> &'static str {
         for step in schedule {
             self.make(step);
@@ -276,7 +274,7 @@ impl Play {
         panic!("it does not end: {:#?}", lockkeeper_core::rollout::why(&self.group.state, &facts));
     }
 
-    /// What keeps a database shut is off, or its agent has stopped it: by turns.
+    /// What keeps a database locked out is off, or its agent has stopped it: by turns.
     fn switch_off(&mut self, operator: &lockkeeper_core::identity::Actor) {
         let left_out = self.group.state.rollout.as_ref().and_then(|r| r.excluded.may_run.first().cloned());
         let Some(member) = left_out else { return };

@@ -1,4 +1,5 @@
-//! A group whose quorum is gone: some nodes are lost, a new generation is founded, the lost join anew.
+//! A group whose quorum is gone: some nodes are lost, a new generation is founded, the lost join
+//! again.
 
 use super::drive::{Group, person};
 use lockkeeper_core::{

@@ -18,7 +18,7 @@ use lockkeeper_core::{
     stored,
 };
 
-/// A rollout whose log is judged after the test.
+/// A rollout whose log is checked after the test.
 pub struct Scenario {
     pub group: Group,
 }
@@ -86,7 +86,8 @@ impl Scenario {
         panic!("{kind} is never handed out");
     }
 
-    /// The holder is lost at a step of this kind; its door is shut, and the database reads `left`.
+    /// The migrating node is lost at a step of this kind; it is locked out, and the database reads
+    /// `left`.
     pub fn lose_at(&mut self, kind: ActionKind, left: &str) -> MemberName {
         self.until(kind);
         let (migrating_node, ..) = self.grant();
@@ -103,14 +104,15 @@ impl Scenario {
         self.lose_at(ActionKind::UpgradeDatabase, left)
     }
 
-    /// The executor proves the holder out. The next attempt leaves the new schema, unless the test says otherwise.
+    /// The executor verifies that the migrating node is locked out. The next attempt leaves the new schema, unless
+    /// the test says otherwise.
     pub fn close(&mut self) {
         for _ in 0..5 {
             if self.grant().2 == GrantState::Closed {
                 self.group.left = migrated(&self.rollout().plan);
                 return;
             }
-            // The executor of the door, or its hand-over first.
+            // The executor of the lockout, or its hand-over first.
             self.group.lead();
             for assignment in self.group.assignments() {
                 self.group.finish(&assignment);
