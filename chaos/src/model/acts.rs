@@ -65,6 +65,16 @@ impl Node {
         self.state.rollout.as_ref().or(past)?.step(id).cloned()
     }
 
+    /// Whether this is a start or a health check of a rollback.
+    fn starts_old_release(&self, id: StepId) -> bool {
+        let goes_back =
+            self.state.rollout.as_ref().is_some_and(|rollout| rollout.way() != Direction::Forward);
+        goes_back
+            && self
+                .step(id)
+                .is_some_and(|step| matches!(step.action, Action::StartService(_) | Action::Prove(_)))
+    }
+
     /// Facts in which these are silent and all others were just heard of.
     fn facts(&self, me: &MemberName, silent: Option<&MemberName>) -> Facts {
         let sight = |member: &MemberName| {
@@ -228,6 +238,11 @@ impl Node {
                 node.outside.attempts.remove(attempt);
                 if !taken {
                     return Ok(None);
+                }
+                if matches!(result.as_ref(), OutcomeResult::Failed { .. })
+                    && self.starts_old_release(attempt.step)
+                {
+                    node.outside.give_up(&attempt.member);
                 }
             }
         }

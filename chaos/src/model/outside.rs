@@ -23,6 +23,8 @@ pub enum Stage {
 pub enum Service {
     Proven,
     Started,
+    /// Its start or health check has failed in a rollback, so the others do not wait for it.
+    GivenUp,
     Stopped,
 }
 
@@ -126,6 +128,13 @@ impl Outside {
     /// The tool writes a part.
     pub fn touch(&mut self) {
         self.schema = 1;
+    }
+
+    /// A start or a health check of this member has failed in a rollback.
+    pub fn give_up(&mut self, member: &MemberName) {
+        if let Some(service @ Service::Started) = self.services.get_mut(member) {
+            *service = Service::GivenUp;
+        }
     }
 
     pub fn land(&mut self, attempt: &AttemptRef, step: &Step) -> Result<(), Broken> {

@@ -24,8 +24,7 @@ fn history<'t>(trials: impl IntoIterator<Item = &'t Trial>) -> TrialHistory {
 }
 
 fn group() -> Group {
-    let group = Group::new(SAMPLE);
-    group
+    Group::new(SAMPLE)
 }
 
 /// Lets the agent of n2 tell until it has nothing left, and answers how many entries that took.
