@@ -21,7 +21,7 @@ use crate::{
         proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
         resolve::{TemplateScope, Unfilled, Versions},
     },
-    spec::{ClusterSpec, CommandKind},
+    spec::CommandKind,
     step::release::Release,
     version::Version,
 };
@@ -194,7 +194,7 @@ impl<'a> Build<'a> {
         }))
     }
 
-    fn service(
+    pub(super) fn service(
         profile: &Profile,
         scope: &TemplateScope<'_>,
         member: &MemberName,
@@ -471,21 +471,6 @@ impl<'a> Build<'a> {
         }
         Ok(probes)
     }
-}
-
-/// How a member's application is worked outside of any plan, while `version` is installed.
-pub fn service_of(
-    profile: &Profile,
-    cluster: &ClusterSpec,
-    member: &MemberName,
-    version: &Version,
-) -> Result<ServiceAction, String> {
-    let versions = Versions { from: version, to: version, version };
-    let scope = TemplateScope::new(profile, cluster).with_versions(versions).of_member(member);
-    Build::service(profile, &scope, member, version).map_err(|problem| match problem {
-        Problem::Unfilled(unfilled) => unfilled.to_string(),
-        Problem::Fault(fault) => fault.message,
-    })
 }
 
 fn problem(text: &'static str) -> Problem {

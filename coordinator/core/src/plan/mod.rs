@@ -29,6 +29,7 @@ mod restore;
 mod rolling;
 mod route;
 mod safety;
+mod service;
 mod stay;
 mod switched;
 mod timings;
@@ -43,7 +44,6 @@ pub use crate::{
     },
 };
 pub use adopt::Adoption;
-pub use build::service_of;
 pub(crate) use commands::hosts;
 pub(crate) use commands::undeclared;
 pub use commands::{PlannedCommand, commands};
@@ -58,6 +58,7 @@ pub use report::outage;
 pub(crate) use report::utc;
 pub use report::{ClientWait, Glyphs, PlanReport};
 pub(crate) use report::{longest, until_served};
+pub use service::service_of;
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
 
 use crate::{

@@ -49,6 +49,7 @@ mod page;
 mod page_actions;
 mod people;
 mod plan;
+mod product_clones;
 mod products;
 mod profisee;
 mod record;
