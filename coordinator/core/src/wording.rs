@@ -2,8 +2,9 @@
 
 use crate::step::ActionKind;
 
-/// The title of a stage. Its name stays, because scripts, timings files and amended plans identify it by that.
-pub fn stage_title(name: &str) -> &str {
+/// The title of a stage or of a step's note, as the planner and the built-in profiles name it. Those names stay, because they are part
+/// of a plan's hash, and scripts and timings files identify a stage by its name.
+pub fn label(name: &str) -> &str {
     match name {
         "admit" => "enable in balancer",
         "admit again" => "enable in balancer again",
@@ -24,6 +25,11 @@ pub fn stage_title(name: &str) -> &str {
         "change what is shared" => "change shared settings",
         "put back" => "roll back",
         "restore the set" => "restore backup",
+        "back in" => "re-enable",
+        "back to what it was" => "revert",
+        "left for the next try" => "kept for a retry",
+        "what all members share can be changed" => "shared settings can be changed",
+        "the places of the copies are empty" => "the target directories of the copies are empty",
         own => own,
     }
 }

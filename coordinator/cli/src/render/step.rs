@@ -7,7 +7,7 @@ use super::{
 use lockkeeper_core::{
     plan::{Action, ActionKind, Plan, Step, Who},
     view::{RolloutView, StatusView, StepView},
-    wording::stage_title,
+    wording::label,
 };
 
 /// The plain name of a kind of step.
@@ -26,7 +26,7 @@ pub fn text(
     let mut lines = vec![
         format!("step {} of rollout {}{way}: {} {}", step.id, rollout.id, name(&step.action), step.target),
         format!("  does       {}", about(&step.action)),
-        format!("  stage      {}, {}", stage_title(&step.stage), phase(step)),
+        format!("  stage      {}, {}", label(&step.stage), phase(step)),
     ];
     lines.push(format!("  state      {}", state(step, moment, verbose)));
     if !step.text.is_empty() {
@@ -64,7 +64,7 @@ pub fn planned(plan: &Plan, step: &Step) -> String {
             step.target
         ),
         format!("  does       {}", about(&step.action.kind().to_string())),
-        format!("  stage      {}, {}", stage_title(&step.stage), when(step.phase)),
+        format!("  stage      {}, {}", label(&step.stage), when(step.phase)),
         "  state      planned: no rollout of this plan is shown by `lockkeeper status`".to_owned(),
     ];
     lines.extend(planned_lines(step));
@@ -118,7 +118,7 @@ fn planned_lines(step: &Step) -> Vec<String> {
     let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
     let mut lines = vec![
         format!("  who        {who}"),
-        format!("  undo       {}", if step.undo.is_empty() { "none" } else { &step.undo }),
+        format!("  undo       {}", label(if step.undo.is_empty() { "none" } else { &step.undo })),
         format!(
             "  deadlines  warning after {}, failed after {}; estimate {}",
             step.deadline.soft, step.deadline.hard, step.estimate
@@ -127,7 +127,7 @@ fn planned_lines(step: &Step) -> Vec<String> {
         format!("  facts      {}", list(step.facts.clone())),
     ];
     if !step.about.is_empty() {
-        lines.push(format!("  about      {}", step.about));
+        lines.push(format!("  about      {}", label(&step.about)));
     }
     if let Some(serial) = &step.serial {
         let who =
@@ -173,7 +173,7 @@ pub fn title(step: &StepView) -> String {
         Some(ActionKind::Drain) => format!("Draining {server} in load balancer \"{balancer}\""),
         Some(ActionKind::Admit) => format!("Returning {server} to load balancer \"{balancer}\""),
         Some(ActionKind::Run) => {
-            format!("The command of stage \"{}\" for {target}", stage_title(&step.stage))
+            format!("The command of stage \"{}\" for {target}", label(&step.stage))
         }
         _ => format!("Step \"{} {target}\"", name(&step.action)),
     }

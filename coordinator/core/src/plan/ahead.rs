@@ -41,7 +41,7 @@ fn copy<'a>(input: &PlanInput<'a>, scope: TemplateScope<'a>, name: &str) -> Opti
         {
             Some(StepTemplate {
                 with: With::CopyAhead { from: from.clone(), to: to.clone() },
-                undo: "kept for a retry".to_owned(),
+                undo: "left for the next try".to_owned(),
                 hard: Some(Template::literal(AHEAD_MAX)),
                 soft: Some(Template::literal(AHEAD_SOFT)),
                 ..StepTemplate::new(ActionKind::CopyFiles, On::Database)
@@ -63,7 +63,7 @@ pub(super) fn stage(input: &PlanInput<'_>) -> Option<Stage> {
     let scope = TemplateScope::new(input.profile, input.cluster);
     let settings = input.profile.shared_changes(scope);
     let steps: Vec<_> = settings.filter_map(|setting| setting.said_ready(&scope)).map(ask).collect();
-    let about = "shared settings can be changed".to_owned();
+    let about = "what all members share can be changed".to_owned();
     let stage = Stage { about, phase: Some(Phase::Before), ..Stage::new("ask", Wait::All, steps) };
     (!stage.steps.is_empty()).then_some(stage)
 }

@@ -7,7 +7,7 @@ use crate::{
     rollout::{Why, Word, was_out, why::Owner},
     time::span,
     view::{ChangeState, MemberRole, RolloutState, StepState},
-    wording::{stage_title, title_of},
+    wording::{label, title_of},
 };
 
 /// One member as the rollout left it.
@@ -188,7 +188,7 @@ pub fn headline(rollout: &RolloutView) -> String {
     if stages.is_empty() {
         rollout.state.to_string()
     } else {
-        Vec::from_iter(stages.into_iter().map(stage_title)).join(", ")
+        Vec::from_iter(stages.into_iter().map(label)).join(", ")
     }
 }
 

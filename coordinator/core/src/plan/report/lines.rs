@@ -131,7 +131,7 @@ fn line(plan: &Plan, group: &[&Step]) -> ReportLine {
             .iter()
             .map(|s| s.undo.as_str())
             .find(|u| !u.is_empty())
-            .map(str::to_owned)
+            .map(|undo| crate::wording::label(undo).to_owned())
             .unwrap_or_default(),
         about: lane_time(group),
         each: serial,

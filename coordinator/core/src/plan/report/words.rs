@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// What a step does, for people, and what it is about.
 pub(super) fn what(plan: &Plan, step: &Step) -> String {
     let does = does(plan, step);
-    if step.about.is_empty() { does } else { format!("{does}: {}", step.about) }
+    if step.about.is_empty() { does } else { format!("{does}: {}", crate::wording::label(&step.about)) }
 }
 
 fn does(plan: &Plan, step: &Step) -> String {
