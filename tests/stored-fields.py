@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Keeps coordinator/core/src/stored/fields.json in step with the types that the log holds as JSON.
+"""Keeps coordinator/core/src/rollout/stored/fields.json in step with the types that the log holds as JSON.
 
     tests/stored-fields.py --check    fails if the table differs from what the sources give
     tests/stored-fields.py            writes it
@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 CORE = "coordinator/core/src"
-TABLE = ROOT / CORE / "stored/fields.json"
+TABLE = ROOT / CORE / "rollout/stored/fields.json"
 # What 0.1.0 knows needs no feature above the base.
 RELEASES = {1: "885302f", 6: "de6231d3", 8: "6dea5498", 9: "dd8ba616", 10: "b0477692"}
 STORED = ["Plan", "ClusterSpec", "Trial"]

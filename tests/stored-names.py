@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Keeps coordinator/core/src/stored/v1/names.txt in step with the JSON of the state and of commands, which is hashed.
+"""Keeps coordinator/core/src/rollout/stored/v1/names.txt in step with the JSON of the state and of commands, which is hashed.
 
     tests/stored-names.py --check    fails if the list differs from what the sources give
     tests/stored-names.py            writes it
@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 
 FIELDS = runpy.run_path(str(pathlib.Path(__file__).with_name("stored-fields.py")))
 CORE = FIELDS["ROOT"] / FIELDS["CORE"]
-LIST = CORE / "stored/v1/names.txt"
+LIST = CORE / "rollout/stored/v1/names.txt"
 ROOTS = ["State", "RolloutV1", "Envelope", "Reply", "AuditEntry"]
 ITEM = re.compile(r"^((?:#\[.*\]\n)*)(?:pub\S* )?(?:struct|enum|type) (\w+)( \{\n(?s:.*?)^\}|.*;)", re.MULTILINE)
 

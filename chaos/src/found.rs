@@ -5,8 +5,7 @@ use lockkeeper_coordinator::assembly::Coordinator;
 use lockkeeper_core::{
     identity::{Actor, Role},
     ids::{ClusterName, Digest, Generation, Incarnation, MemberName, RequestId},
-    rollout::{Command, Envelope, Reply, command::Enrol},
-    stored,
+    rollout::{Command, Envelope, Reply, command::Enrol, stored},
     time::{LogTime, Millis},
 };
 use lockkeeper_proto::{

@@ -21,15 +21,16 @@ EDITS = {
     ],
     CORE + "rollout/kind.rs": [
         ("    CaFinish,\n    RaiseFloor,", "    CaFinish,\n    NextNote,\n    RaiseFloor,"),
-        ("CommandKind; 56]", "CommandKind; 57]"),
-        ("        CommandKind::CaFinish,", "        CommandKind::CaFinish,\n        CommandKind::NextNote,"),
     ],
     CORE + "rollout/apply/legal.rs": [("            | C::CaFinish,", "            | C::CaFinish\n            | C::NextNote,")],
     CORE + "rollout/apply/trust.rs": [
         ("        TrustCommand::CaFinish => ca_finish", "        TrustCommand::NextNote => {\n            state.trust.next_notes += 1;\n            Ok(())\n        }\n        TrustCommand::CaFinish => ca_finish"),
     ],
-    CORE + "rollout/audited.rs": [("        TrustCommand::CaFinish =>", "        TrustCommand::NextNote | TrustCommand::CaFinish =>")],
-    CORE + "stored/v1/trust.rs": [
+    CORE + "rollout/stored/v1/audit.rs": [
+        ("        TrustCommand::CaFinish =>", "        TrustCommand::NextNote | TrustCommand::CaFinish =>"),
+        ("        CommandKind::CaFinish =>", '        CommandKind::NextNote => "next-note",\n        CommandKind::CaFinish =>'),
+    ],
+    CORE + "rollout/stored/v1/trust.rs": [
         ("    People(PeopleV1),", "    People(PeopleV1),\n    NextNote,"),
         ("            TrustCommand::CaFinish =>", "            TrustCommand::NextNote => TrustV1::NextNote,\n            TrustCommand::CaFinish =>"),
         ("            TrustV1::CaFinish =>", "            TrustV1::NextNote => TrustCommand::NextNote,\n            TrustV1::CaFinish =>"),

@@ -16,8 +16,7 @@ use lockkeeper_core::{
     observe::{DatabaseFacts, HostFacts},
     plan::ActionKind,
     profile::ProfileCatalog,
-    rollout::{Command, Envelope, Reply, State, TrustCommand, apply, trust::FEATURE},
-    stored,
+    rollout::{Command, Envelope, Reply, State, TrustCommand, apply, stored, trust::FEATURE},
     time::LogTime,
     version::Version,
 };

@@ -30,7 +30,7 @@ pub mod record;
 pub mod rollout;
 pub mod spec;
 pub mod step;
-pub mod stored;
+
 pub mod time;
 pub mod tree;
 pub mod version;

@@ -20,8 +20,8 @@ use lockkeeper_core::{
         advice::{Advice, Choice},
         people::PeopleCommand,
         state::Approval,
+        stored,
     },
-    stored,
     time::LogTime,
     view::{Audience, logs::LogsView},
 };

@@ -12,8 +12,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::MemberName,
     observe::FactsQuery,
-    rollout::{Command, TrustCommand},
-    stored,
+    rollout::{Command, TrustCommand, stored},
     time::Millis,
 };
 use lockkeeper_proto::{

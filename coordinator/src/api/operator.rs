@@ -16,8 +16,7 @@ use lockkeeper_core::{
     identity::{Actor, Right, Role},
     ids::{ActorName, DatabaseName, MemberName, PlanHash, StepId},
     plan::ChangeKey,
-    rollout::{Command, Reply, TrustCommand},
-    stored,
+    rollout::{Command, Reply, TrustCommand, stored},
 };
 use lockkeeper_proto::pb::{OperatorCheckRequest, OperatorSubmitRequest, OperatorWithdrawRequest};
 use lockkeeper_proto::{

@@ -9,8 +9,8 @@ use lockkeeper_core::{
     rollout::{
         Reply,
         authorise::{PlanRefusal, authorise},
+        stored,
     },
-    stored,
     time::LogTime,
 };
 use lockkeeper_proto::{pb::OperatorReply, port::Group as _};

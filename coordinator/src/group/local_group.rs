@@ -9,8 +9,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_core::{
     ids::{LogIndex, MemberName, RequestId},
-    rollout::{Command, Envelope, Reply, State, trust::FEATURE},
-    stored,
+    rollout::{Command, Envelope, Reply, State, stored, trust::FEATURE},
     time::{LogTime, Millis},
 };
 use lockkeeper_proto::{

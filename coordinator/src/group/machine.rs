@@ -6,8 +6,7 @@ use crate::raft::{Machine, MachineError, SnapshotJob};
 use lockkeeper_core::{
     audit::Trail,
     ids::LogIndex,
-    rollout::{Cause, Rejection, Reply, State, apply_audited},
-    stored,
+    rollout::{Cause, Rejection, Reply, State, apply_audited, stored},
 };
 use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::watch;

@@ -4,8 +4,10 @@ use crate::raft::Recorded;
 use lockkeeper_core::{
     audit::Trail,
     record::{Decision, Script, ScriptSource, assemble},
-    rollout::State,
-    stored::{self, StoredError},
+    rollout::{
+        State,
+        stored::{self, StoredError},
+    },
 };
 
 /// What the node that is recorded knows beside its log.

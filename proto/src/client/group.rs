@@ -12,8 +12,7 @@ use crate::{
 use lockkeeper_core::{
     ids::{Digest, LogIndex, MemberName},
     observe::{FactsQuery, HostFacts},
-    rollout::{Reply, notify_test::TestResult},
-    stored,
+    rollout::{Reply, notify_test::TestResult, stored},
     view::Sighting,
 };
 use std::{collections::BTreeMap, time::Duration};

@@ -17,7 +17,7 @@ use crate::{
     },
     transport::InjectTrace,
 };
-use lockkeeper_core::{rollout::Reply, stored};
+use lockkeeper_core::rollout::{Reply, stored};
 use std::time::Duration;
 use tonic::{Request, Status, service::interceptor::InterceptedService, transport::Channel};
 

@@ -16,8 +16,7 @@ use lockkeeper_coordinator::{
 use lockkeeper_core::{
     identity::{Actor, Role},
     ids::{Generation, LogIndex, MemberName, NodeId, RequestId},
-    rollout::{Command, Envelope, Reply, State, apply_audited},
-    stored,
+    rollout::{Command, Envelope, Reply, State, apply_audited, stored},
     time::LogTime,
 };
 use lockkeeper_platform::fs as platform;

@@ -1,7 +1,7 @@
 //! `audit show` as text: one line an entry.
 
 use super::{moment::Moment, source, table::Table};
-use lockkeeper_core::{stored::shown_rejection, view::AuditView};
+use lockkeeper_core::{rollout::stored::shown_rejection, view::AuditView};
 
 /// The entries of the view; `dropped` is the number of entries the source does not keep.
 pub fn text(view: &AuditView, dropped: u64, moment: &Moment) -> String {

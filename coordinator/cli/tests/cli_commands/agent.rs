@@ -3,8 +3,7 @@
 use futures::{Stream, stream};
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
-    rollout::{Rejection, Reply},
-    stored,
+    rollout::{Rejection, Reply, stored},
 };
 use lockkeeper_proto::{
     pb::{

@@ -6,8 +6,10 @@ use super::{Decision, Head, Script, ScriptEntry};
 use crate::{
     audit::AuditHead,
     ids::{Digest, LogIndex},
-    rollout::State,
-    stored::{decode_envelope, encode_envelope},
+    rollout::{
+        State,
+        stored::{decode_envelope, encode_envelope},
+    },
 };
 use serde::{Deserialize, Serialize};
 

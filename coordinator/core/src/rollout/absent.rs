@@ -32,7 +32,7 @@ impl Rollout {
         self.excluded
             .members
             .iter()
-            .filter(|(_, exclusion)| exclusion.by == crate::stored::v1::text::BY_POLICY)
+            .filter(|(_, exclusion)| exclusion.by == crate::rollout::stored::v1::text::BY_POLICY)
             .map(|(member, _)| member)
     }
 

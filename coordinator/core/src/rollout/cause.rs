@@ -1,7 +1,7 @@
 //! The causes of rejections in today's words. Nothing that this module returns is stored, so it can be reworded freely.
 
-pub use crate::stored::v1::Cause;
-use crate::stored::v1::{joined, names};
+pub use crate::rollout::stored::v1::Cause;
+use crate::rollout::stored::v1::{joined, names};
 use std::fmt;
 
 impl fmt::Display for Cause {

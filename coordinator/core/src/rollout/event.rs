@@ -1,10 +1,10 @@
 //! Events in today's words. Nothing that this module returns is stored, so it can be reworded freely.
 
 use super::loss::UNCOUNTED;
-pub use crate::stored::v1::EventKind;
+pub use crate::rollout::stored::v1::EventKind;
 use crate::{
     plan::ChangeKey,
-    stored::v1::joined,
+    rollout::stored::v1::joined,
     wording::{change, step_title},
 };
 use std::fmt;

@@ -55,6 +55,7 @@ pub mod rollback;
 mod rules;
 pub mod state;
 mod stay;
+pub mod stored;
 mod strayed;
 pub mod trace;
 mod trials;

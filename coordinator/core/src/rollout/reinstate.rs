@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     plan::{ActionKind, Direction, Step},
-    stored::v1::text,
+    rollout::stored::v1::text,
 };
 
 /// Whether the rollback has done nothing but what the steps of the upgrade take back.

@@ -90,7 +90,7 @@ fn accepted_differences_are_named_as_check_prints_them_and_need_agents_that_know
     let spec = Box::new(crate::common::earlier::stored_by_0_5(&text));
     assert_eq!(spec.databases.values().next().unwrap().accept_differences.len(), 2);
     assert_eq!(
-        lockkeeper_core::stored::fields_feature(&lockkeeper_core::rollout::Command::SetCluster {
+        lockkeeper_core::rollout::stored::fields_feature(&lockkeeper_core::rollout::Command::SetCluster {
             text,
             profile: String::new(),
             spec

@@ -115,7 +115,7 @@ fn only_a_rollout_that_stands_still_is_amended() {
     let ola = person("ola", Role::Operator);
     scenario.group.must(Some(&ola), Command::Pause { reason: "the address is wrong".into() });
     let (found, text) = refused(&start(&mut scenario, |_| {}));
-    assert!(found == "LK3038" && text.contains("under way"), "{text}");
+    assert!(found == "LK3038" && text.contains("still running"), "{text}");
     for assignment in scenario.group.assignments() {
         scenario.group.finish(&assignment);
     }
@@ -138,12 +138,12 @@ fn another_way_is_refused_and_named() {
     assert_eq!(code(&scenario.group.commit(Some(&ada), set)), "LK3028", "the members stay the same");
 
     let (found, text) = refused(&start(&mut scenario, |plan| plan.to = version("26.6.0")));
-    assert!(found == "LK3038" && text.contains("another way"), "{text}");
+    assert!(found == "LK3038" && text.contains("26.6.0"), "{text}");
     let (found, text) = refused(&start(&mut scenario, |plan| plan.steps[4].stage.push('x')));
     assert!(found == "LK3038" && text.contains("step 5"), "{text}");
     let elsewhere = |plan: &mut Plan| plan.bound.databases.values_mut().for_each(|d| d.identity.push('x'));
     let (found, text) = refused(&start(&mut scenario, elsewhere));
-    assert!(found == "LK3038" && text.contains("main is another database"), "{text}");
+    assert!(found == "LK3038" && text.contains("main now points to a different database"), "{text}");
     let (found, _) = refused(&start(&mut scenario, |plan| plan.parent = Some(PlanHash("another".into()))));
     assert_eq!(found, "LK3003");
     let unsigned =

@@ -8,8 +8,7 @@ use lockkeeper_core::{
     audit::{AuditEntry, AuditHead, Chain, ENTRIES_KEPT, Trail, render, verify},
     identity::Role,
     ids::{ClusterId, LogIndex},
-    rollout::{Command, State, apply_audited},
-    stored,
+    rollout::{Command, State, apply_audited, stored},
     time::LogTime,
 };
 

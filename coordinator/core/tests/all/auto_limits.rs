@@ -14,9 +14,8 @@ use lockkeeper_core::{
         ClientWait, Observed, Plan, PlanReport, Strategy, hash,
         trial::{Trial, TrialHistory, TrialPart, TrialVerdict},
     },
-    rollout::{Command, authorise::authorise},
+    rollout::{Command, authorise::authorise, stored::fields_feature},
     spec::Hold,
-    stored::fields_feature,
     time::Millis,
 };
 

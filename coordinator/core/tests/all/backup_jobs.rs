@@ -15,8 +15,8 @@ use lockkeeper_core::{
         backup_jobs::{BackupTask, due},
         closing::closing,
         notices::Users,
+        stored,
     },
-    stored,
     time::LogTime,
 };
 

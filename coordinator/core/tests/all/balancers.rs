@@ -91,7 +91,7 @@ fn a_plan_compares_its_forecast_with_the_budget_of_a_hold() {
         );
         let (made, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
         let set = Command::SetCluster { text: String::new(), profile: String::new(), spec: Box::new(spec) };
-        assert_eq!((lint(&made).errors(), lockkeeper_core::stored::fields_feature(&set)), (0, 8));
+        assert_eq!((lint(&made).errors(), lockkeeper_core::rollout::stored::fields_feature(&set)), (0, 8));
         assert_eq!(report.hold[0].wait, report.forecast.outage);
         report.hold[0].fits
     };

@@ -9,8 +9,7 @@ use lockkeeper_core::{
     fault::FaultCode,
     guard::{Databases, Learnt, fit, pairs},
     plan::{Action, StepValue},
-    rollout::{Command, OutcomeResult, StepPhase, trust::FEATURE},
-    stored::check_readable,
+    rollout::{Command, OutcomeResult, StepPhase, stored::check_readable, trust::FEATURE},
 };
 
 const PLANNED: &str = "catalog:01";

@@ -14,8 +14,7 @@ use lockkeeper_core::{
     identity::{Actor, Role},
     ids::PlanHash,
     plan::{ActionKind, Plan, render, trial::TrialVerdict},
-    rollout::{Command, command::Verdict},
-    stored,
+    rollout::{Command, command::Verdict, stored},
     time::{Millis, span},
     view::{
         history,

@@ -19,9 +19,9 @@ use lockkeeper_core::{
         other_writes::OtherWrites,
         retention::{expired, saved_files_needed_from},
         rollback::{RollbackNeeds, approval_subject, candidate},
+        stored,
         trust::FEATURE,
     },
-    stored,
 };
 
 pub fn file(policy: &str) -> String {

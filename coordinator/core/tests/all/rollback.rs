@@ -16,8 +16,8 @@ use lockkeeper_core::{
     rollout::{
         Command, State, apply,
         rollback::{approval_subject, candidate},
+        stored,
     },
-    stored,
     view::{picture::outage_ms, rollout_view},
 };
 

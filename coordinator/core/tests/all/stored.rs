@@ -4,8 +4,7 @@
 use lockkeeper_core::{
     identity::{Actor, Role},
     ids::RequestId,
-    rollout::{Command, Envelope, command::CommandKind},
-    stored,
+    rollout::{Command, Envelope, command::CommandKind, stored},
     time::LogTime,
 };
 use std::collections::BTreeSet;

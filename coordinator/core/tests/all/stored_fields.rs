@@ -8,8 +8,10 @@ use lockkeeper_core::{
     cluster::{ClusterSpec, DatabaseSpec},
     identity::Role,
     plan::Action,
-    rollout::{Command, Rejection, State},
-    stored::{check_readable, fields_feature},
+    rollout::{
+        Command, Rejection, State,
+        stored::{check_readable, fields_feature},
+    },
 };
 
 fn set(change: impl Fn(&mut ClusterSpec)) -> Command {

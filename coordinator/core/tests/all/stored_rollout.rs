@@ -7,8 +7,7 @@ use crate::common::{
 use lockkeeper_core::{
     identity::Role,
     plan::ActionKind,
-    rollout::{Command, Reply, State},
-    stored,
+    rollout::{Command, Reply, State, stored},
 };
 
 /// Everything that release could write: a line a moment of [`moments`], with the status and what follows the outputs.

@@ -11,8 +11,7 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Plan, PlanReport, Step, Target, commands, trial},
     preflight::trial::{TrialNeed, need},
     profile::ProfileCatalog,
-    rollout::Command,
-    stored::fields_feature,
+    rollout::{Command, stored::fields_feature},
     time::LogTime,
 };
 

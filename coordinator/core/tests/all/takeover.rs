@@ -134,7 +134,7 @@ fn a_failed_tool_that_left_a_finished_schema_is_recorded_by_a_person() {
     assert!(!scenario.halted());
     assert!(matches!(
         &scenario.rollout().record(upgrade.attempt.step).unwrap().phase,
-        StepPhase::Done { evidence, .. } if evidence.contains("judged finished")
+        StepPhase::Done { evidence, .. } if evidence.contains("accepted as complete")
     ));
     assert_eq!(scenario.ends(), "completed");
     let done = scenario.group.state.history.back().unwrap();

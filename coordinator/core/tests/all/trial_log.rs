@@ -8,9 +8,9 @@ use lockkeeper_core::{
     ids::{DatabaseName, LogIndex, RequestId},
     plan::trial::{FRESH, TRIALS_KEPT, Trial, TrialEnd, TrialHistory, TrialVerdict, TrialWay, Trials},
     rollout::{
-        Command, Envelope, Rejection, Reply, apply_audited, limits::TEXT_MAX, trust::FEATURE, untold_trials,
+        Command, Envelope, Rejection, Reply, apply_audited, limits::TEXT_MAX, stored, trust::FEATURE,
+        untold_trials,
     },
-    stored,
     time::{LogTime, Millis},
 };
 use proptest::prelude::*;

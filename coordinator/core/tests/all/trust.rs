@@ -12,9 +12,9 @@ use lockkeeper_core::{
     rollout::{
         Command, Envelope, Rejection, Reply, TrustCommand,
         command::Enrol,
+        stored,
         trust::{Authority, CertificateReport, FEATURE, OVERLAP_MS, RollOverStage},
     },
-    stored,
     time::LogTime,
     view::{Stamp, status},
 };

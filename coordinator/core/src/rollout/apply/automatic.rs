@@ -11,8 +11,8 @@ use crate::{
         rejection::Rejection,
         rollback::Method,
         state::{Course, Decision, Restore, Rollout, State, StepPhase, Stop},
+        stored::v1::text::BY_POLICY,
     },
-    stored::v1::text::BY_POLICY,
 };
 
 pub(super) fn auto_rollback(

@@ -9,9 +9,9 @@ use crate::{
         command::HaltCause,
         health::{UNCHECKED, restart_mark},
         state::{Rollout, StepPhase},
+        stored::v1::text,
         word::Word,
     },
-    stored::v1::text,
 };
 
 /// The code of a step that found the database changed since its backup.

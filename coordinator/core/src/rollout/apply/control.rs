@@ -10,9 +10,9 @@ use crate::{
         command::{BlockedReport, HaltCause, Verdict},
         rejection::Rejection,
         state::{Course, Decision, GrantState, Rollout, State, StepPhase},
+        stored::v1::text,
         word::Word,
     },
-    stored::v1::text,
 };
 
 pub(super) fn pause(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), Rejection> {

@@ -17,8 +17,8 @@ use crate::{
         limits,
         rejection::Rejection,
         state::{Grant, GrantState, Rollout, State, StepPhase},
+        stored::v1::text,
     },
-    stored::v1::text,
     version::Version,
 };
 

@@ -10,8 +10,8 @@ use crate::{
         command::{HaltCause, Verdict},
         replication::{Fact, FactKind, History},
         state::{GrantState, RevertState},
+        stored::v1::text,
     },
-    stored::v1::text,
 };
 
 pub(super) fn primary_changed(

@@ -13,9 +13,9 @@ use crate::{
         rejection::Rejection,
         rules::Survey,
         state::{Grant, GrantState, Rollout, State, StepPhase},
+        stored::v1::text,
         word::Word,
     },
-    stored::v1::text,
 };
 use std::collections::BTreeMap;
 

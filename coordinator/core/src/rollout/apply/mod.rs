@@ -44,7 +44,7 @@ use crate::{
     audit::AuditEntry,
     identity::{Actor, Right, Role},
     ids::{LogIndex, RequestId, RolloutId, StepId},
-    stored::v1::{self, TYPED_FEATURE},
+    rollout::stored::v1::{self, TYPED_FEATURE},
     time::LogTime,
 };
 use legal::StatusKind;

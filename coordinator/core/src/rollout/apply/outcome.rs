@@ -10,9 +10,9 @@ use crate::{
         marks::TWIN_GROUP,
         rejection::Rejection,
         state::{GrantState, RevertState, Rollout, State, StepPhase, Stop},
+        stored::v1::text,
         word::Word,
     },
-    stored::v1::text,
 };
 
 pub(super) fn blocked(

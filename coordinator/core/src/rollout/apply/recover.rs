@@ -15,8 +15,8 @@ use crate::{
         rejection::Rejection,
         rules::serial,
         state::{GrantState, Rollout, State, StepPhase, Stop},
+        stored::v1::text,
     },
-    stored::v1::text,
 };
 use std::collections::BTreeSet;
 

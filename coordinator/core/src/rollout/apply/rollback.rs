@@ -12,8 +12,8 @@ use crate::{
         rejection::Rejection,
         rollback::{Method, RollbackRecord, approval_subject, candidate},
         state::{GrantState, Rollout, State, StepPhase, Stop},
+        stored::v1::text,
     },
-    stored::v1::text,
 };
 
 pub(super) fn rollback(

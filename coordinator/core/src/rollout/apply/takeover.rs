@@ -21,8 +21,8 @@ use crate::{
         limits,
         rejection::Rejection,
         state::{Grant, GrantState, Rollout, State, StepPhase},
+        stored::v1::text,
     },
-    stored::v1::text,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,8 +11,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::StepId,
     plan::Plan,
-    rollout::{Command, OutcomeResult, Reply, State, Status, StepPhase, apply, command::Verdict},
-    stored,
+    rollout::{Command, OutcomeResult, Reply, State, Status, StepPhase, apply, command::Verdict, stored},
 };
 use proptest::prelude::*;
 

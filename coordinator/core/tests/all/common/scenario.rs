@@ -12,10 +12,9 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName, Token},
     plan::{Action, ActionKind, Plan},
     rollout::{
-        Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState, trust::FEATURE,
-        why,
+        Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState, stored,
+        trust::FEATURE, why,
     },
-    stored,
 };
 
 /// A rollout whose log is checked after the test.

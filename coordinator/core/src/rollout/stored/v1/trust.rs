@@ -3,8 +3,10 @@
 use super::{command::text, malformed, people::PeopleV1};
 use crate::{
     ids::{Digest, Incarnation, MemberName},
-    rollout::trust::{Authority, CertificateReport, RollOverStage, TrustCommand},
-    stored::StoredError,
+    rollout::{
+        stored::StoredError,
+        trust::{Authority, CertificateReport, RollOverStage, TrustCommand},
+    },
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};

@@ -14,8 +14,8 @@ use crate::{
         Command, Envelope, Opening, OutcomeResult,
         command::{AttemptRef, BlockedReport, Enrol, HaltCause, Verdict},
         notices::SendResult,
+        stored::StoredError,
     },
-    stored::StoredError,
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};

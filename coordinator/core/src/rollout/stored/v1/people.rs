@@ -3,8 +3,7 @@
 use super::command::text;
 use crate::{
     ids::{CredentialId, Digest},
-    rollout::people::PeopleCommand,
-    stored::StoredError,
+    rollout::{people::PeopleCommand, stored::StoredError},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
