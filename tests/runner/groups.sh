@@ -127,7 +127,7 @@ run_group() {
   products) each 'run_tests tests products' 'tests/existing-sites alfresco-zip alfresco-playbook' ;;
   installing)
     # tests/packages takes the program that ships, which is built for old distributions.
-    each 'env -u LOCKKEEPER_BIN tests/packages' tests/installing 'tests/installing guide' 'tests/installing update 0.'{1,4}.0 'tests/existing-sites earlier-0.3.0 earlier-0.4.0'
+    each 'env -u LOCKKEEPER_BIN tests/packages' tests/installing 'tests/installing guide' 'tests/installing update 0.'{1,4}.0 'tests/existing-sites earlier-0.3.0 earlier-0.4.0 earlier-0.5.0'
     ;;
   releases) tests/existing-sites deb rpm podman files guard asked untrusted removal rolling-nginx rolling-health changed ;;
   large-releases) tests/existing-sites large-deb large-in-place large-directories large-postgres large-mariadb ;;

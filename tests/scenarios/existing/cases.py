@@ -181,7 +181,7 @@ CASES = {
     "changed": changed,
     "odd": odd,
     "asked": asked,
-    **{f"earlier-{release}": partial(earlier, release) for release in ["0.3.0", "0.4.0"]},
+    **{f"earlier-{release}": partial(earlier, release) for release in ["0.3.0", "0.4.0", "0.5.0"]},
     "untrusted": untrusted,
     "removal": removal,
     "alfresco-zip": from_zip,
