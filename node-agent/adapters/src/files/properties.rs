@@ -13,14 +13,15 @@ pub(crate) fn with_values(file: &[u8], values: &BTreeMap<String, String>) -> Res
         }
         let setting = format!("{}={}", escaped(key, "=: #!"), escaped(value, ""));
         let mut lines = Vec::from_iter(text.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec));
-        let is_alone = |line: &[u8]| !line.trim_ascii_end().ends_with(b"\\");
+        // Java takes a byte-order mark for a part of the first key.
+        let mark = BYTE_ORDER_MARK.to_string();
+        let is_alone =
+            |line: &[u8]| !line.trim_ascii_end().ends_with(b"\\") && !line.starts_with(mark.as_bytes());
         if let Some(line) =
             lines.iter_mut().rfind(|line| says(line, key).is_some()).filter(|line| is_alone(line))
         {
             let end = line.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(line.len());
-            let mark = BYTE_ORDER_MARK.to_string();
-            let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
-            line.splice(start..end, setting.bytes());
+            line.splice(..end, setting.bytes());
         }
         let changed = lines.concat();
         // The empty line ends one that is continued.
@@ -42,7 +43,7 @@ fn escaped(text: &str, special: &str) -> String {
 
 pub(crate) fn read(text: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
-    let mut lines = text.lines();
+    let mut lines = text.lines().flat_map(|line| line.split('\r'));
     while let Some(line) = lines.next() {
         let mut line = line.trim_start().to_owned();
         if line.starts_with(['#', '!']) {
@@ -131,6 +132,7 @@ mod tests {
             &b"# f\xfcr M\xfcnchen\r\ndir.root=/v2\r\n"[..],
             b"\xef\xbb\xbfdir.root=/v2",
             b"# \\\ndir.root=/v2",
+            b"# old\rdir.root=/v2\r",
             b"dir.root=/\\u0076\\\n   2",
         ] {
             assert_eq!(read(&decode::lossy(saved)), BTreeMap::from([("dir.root".into(), "/v2".into())]));
@@ -145,9 +147,9 @@ mod tests {
         let values = BTreeMap::from([("a".to_owned(), "2".to_owned())]);
         for (before, after) in [
             (&b"a=1\r\nb=f\xfcr"[..], &b"a=2\r\nb=f\xfcr"[..]),
-            (b"\xef\xbb\xbfa=1\n", b"\xef\xbb\xbfa=2\n"),
-            (b"\xff\xfea\0=\x001\0", b"\xff\xfea\0=\x002\0"),
-            (b"\xfe\xff\0a\0=\x001", b"\xfe\xff\0a\0=\x002"),
+            (b"\xef\xbb\xbfa=1\n", b"\xef\xbb\xbfa=1\n\n\na=2\n"),
+            (b"\xff\xfe\n\0a\0=\x001\0", b"\xff\xfe\n\0a\0=\x002\0"),
+            (b"\xfe\xff\0\n\0a\0=\x001", b"\xfe\xff\0\n\0a\0=\x002"),
         ] {
             assert_eq!(with_values(before, &values).unwrap(), after);
         }

@@ -16,7 +16,7 @@ use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{decode, step::assembly::Take, tree::name::listed};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Read},
     path::Path,
 };
@@ -80,15 +80,24 @@ fn merged(path: &str, [old, new, site]: [Vec<u8>; 3]) -> Option<Vec<u8>> {
         diffy::merge_bytes(&old, &site, &new)
     });
     by_lines.ok().or_else(|| {
+        let is_unread = has_unreadable_line(&old, &site);
         let [old, mut edited] = [old, site].map(|text| properties::read(&decode::lossy(&text)));
-        // Whether the site has changed what cannot be read is unknown.
-        let is_unread =
-            edited.iter().any(|(key, value)| decode::is_damaged(key) || decode::is_damaged(value));
         let has_removed = old.keys().any(|key| !edited.contains_key(key));
         edited.retain(|key, value| old.get(key) != Some(value));
-        (path.ends_with(".properties") && !has_removed && !is_unread)
+        (path.ends_with(".properties") && !has_removed && !is_unread && !is_damaged(&edited))
             .then(|| properties::with_values(&new, &edited).ok())?
     })
+}
+
+/// Whether the site has added or changed a line with a setting that is not UTF-8. Two such values can read alike.
+fn has_unreadable_line(old: &[u8], site: &[u8]) -> bool {
+    let [old, site] = [old, site].map(|text| text.split(|byte| b"\r\n".contains(byte)));
+    let old = BTreeSet::from_iter(old);
+    site.filter(|line| !old.contains(line)).any(|line| is_damaged(&properties::read(&decode::lossy(line))))
+}
+
+fn is_damaged(settings: &BTreeMap<String, String>) -> bool {
+    settings.iter().any(|(key, value)| decode::is_damaged(key) || decode::is_damaged(value))
 }
 
 /// Makes `target`, with all files but the modules that a tool has to install.
@@ -280,5 +289,22 @@ impl Composed {
         Ok(told
             .map(|(code, paths, what)| code.failure(format!("{what}: {}", listed(paths))).to_string())
             .collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_edit_that_cannot_be_read_stops_a_merge_by_keys() {
+        let (old, new) = (b"size=1\ntitle=\xdcber,\\\nx\n", b"size=2\ntitle=\xdcber,\\\nx\n");
+        let merge = |site: &[u8]| merged("a.properties", [old.to_vec(), new.to_vec(), site.to_vec()]);
+        assert_eq!(
+            merge(b"size=3\n# f\xfcr\ntitle=\xdcber,\\\nx\n").unwrap(),
+            b"size=3\ntitle=\xdcber,\\\nx\n"
+        );
+        assert_eq!(merge(b"size=3\ntitle=\xd6ber,\\\nx\n"), None);
+        assert_eq!(merge(b"size=3\ntitle=\xdcber,\\\ny\n"), None);
     }
 }
