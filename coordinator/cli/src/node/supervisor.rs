@@ -31,7 +31,7 @@ pub fn ready() {
 #[cfg(unix)]
 fn tell(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(std::slice::from_ref(&state)) {
-        tracing::debug!(%error, "cannot notify systemd of {state}");
+        tracing::warn!(%error, "cannot notify systemd of {state}");
     }
 }
 
