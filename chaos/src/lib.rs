@@ -1,7 +1,7 @@
 //! Deterministic simulation: the shipped wiring over fake hosts, one invariant a file. Never names the adapters.
 //!
 //! [`run`] plays one seed in this process, [`sweep`] plays many in processes of their own. What is simulated is put
-//! together by `Coordinator::start` and `Node::start`; see `docs/internals/simulation.md`.
+//! together by `Coordinator::start` and `RunningAgent::start`; see `docs/internals/simulation.md`.
 
 pub mod bed;
 pub mod cluster;

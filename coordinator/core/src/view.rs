@@ -342,7 +342,7 @@ fn without(rollout: &Rollout) -> BTreeMap<String, String> {
     });
     let excluded = rollout
         .excluded_unasked()
-        .map(|member| (member.to_string(), crate::rollout::closing::rollback_in(rollout, member)));
+        .map(|member| (member.to_string(), crate::rollout::closing::how_to_readmit(rollout, member)));
     aside.chain(excluded).collect()
 }
 

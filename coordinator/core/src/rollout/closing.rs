@@ -66,7 +66,7 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
 }
 
 /// How to bring back a member that the rollout has excluded by itself.
-pub fn rollback_in(rollout: &Rollout, member: &MemberName) -> String {
+pub fn how_to_readmit(rollout: &Rollout, member: &MemberName) -> String {
     let plan = &rollout.plan;
     let version = if rollout.way() == crate::plan::Direction::Forward { &plan.to } else { &plan.from };
     let switches =

@@ -330,7 +330,7 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
         let since = state.excluded.get(member).filter(|known| now.0.saturating_sub(known.at.0) < NEWS_MS)?.at;
         let text = format!("{member} does not answer, and the rollout continues without it");
         let wait =
-            Wait::for_person(Word::Excluded, text, [manual(super::closing::rollback_in(rollout, member))]);
+            Wait::for_person(Word::Excluded, text, [manual(super::closing::how_to_readmit(rollout, member))]);
         Some(notice(
             rollout,
             NoticeKind::Halt,

@@ -32,7 +32,7 @@ pub enum Instances {
     Directory,
 }
 
-/// A value of `way_back`.
+/// A value of `backup_method`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupMethodKind {
     Dump,
@@ -49,7 +49,7 @@ pub struct Capabilities {
     pub title: &'static str,
     pub instances: Instances,
     pub lockout: LockoutMethod,
-    /// What `way_back` may say; empty if there is no choice.
+    /// What `backup_method` may say; empty if there is no choice.
     pub backup_methods: &'static [(&'static str, BackupMethodKind)],
     /// Whether backups lie on the executor's host, where a clean-up can remove them.
     pub backups_on_executor: bool,
