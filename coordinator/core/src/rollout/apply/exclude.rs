@@ -373,11 +373,7 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
         }
     }
     let (by, reason) = (exclusion.by.clone(), exclusion.reason.clone());
-    rollout.note(
-        at,
-        None,
-        EventKind::MemberExcluded { member: member.clone(), by, reason, changes: changes },
-    );
+    rollout.note(at, None, EventKind::MemberExcluded { member: member.clone(), by, reason, changes });
     rollout.excluded.members.insert(member.clone(), exclusion.clone());
     if exclusion.may_run() {
         rollout.excluded.may_run.insert(member.clone());
