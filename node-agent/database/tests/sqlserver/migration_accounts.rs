@@ -38,7 +38,7 @@ pub async fn only_the_account_of_the_elected_member_gets_in_and_it_is_kept() {
 async fn an_account_that_could_not_hold_a_grant_is_found_by_day() {
     let said = async |bed: &Bed| {
         let all = bed.adapter("n1").capabilities().await;
-        format!("{:?}", all.iter().find(|(what, _)| what.contains("declared holders")).unwrap().1)
+        format!("{:?}", all.iter().find(|(what, _)| *what == "enable the migration accounts").unwrap().1)
     };
     let (bed, (_, account)) = (declared(), ACCOUNTS[1]);
     assert!(said(&bed).await.starts_with("Ok"));
