@@ -12,7 +12,7 @@ fn what_earlier_releases_stored_opens() {
     let out = Command::new(checker).env("LOCKKEEPER_BIN", binary().unwrap()).output().unwrap();
     let told = String::from_utf8_lossy(&out.stdout);
     assert!(out.status.success(), "{told}{}", String::from_utf8_lossy(&out.stderr));
-    for release in ["885302f", "de6231d", "6dea549", "dd8ba61", "b047769"] {
+    for release in ["885302f", "de6231d", "6dea549", "dd8ba61", "b047769", "885302f-updated"] {
         assert!(told.contains(&format!("--- {release}")), "{release} was not tried: {told}");
     }
 }
