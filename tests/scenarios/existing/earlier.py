@@ -35,7 +35,10 @@ def earlier(release: str, site: Site) -> None:
     assert not users.failed
     on_the_desk("new")
     version = site.type("lockkeeper --version").split()[1]
-    assert version != release and json.dumps(json.loads(site.type("lockkeeper members --json"))).count(f'"{version}"') >= len(site.hosts)
+    assert json.dumps(json.loads(site.type("lockkeeper members --json"))).count(f'"{version}"') >= len(site.hosts)
+    # Until the next release, this build has the version of the last one.
+    running = {host.run("sha256sum </proc/$(systemctl show -P MainPID lockkeeper)/exe") for host in site.hosts}
+    assert running == {shell(f"sha256sum <{site.run}/bin/lockkeeper")}
 
     assert json.loads(site.type("lockkeeper rollback --dry-run --json"))["loses_data"]
     site.type(ROLLBACK)
