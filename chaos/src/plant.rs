@@ -159,7 +159,7 @@ impl Planted {
     pub const fn caught_by(self) -> Name {
         match self {
             Planted::LostIsOut => Name::LockedOut,
-            Planted::CloseLeavesSessions => Name::LockedOut,
+            Planted::CloseLeavesSessions => Name::SuccessIsProven,
             Planted::CloseResetsSchema => Name::SchemaForward,
             Planted::LockoutLeavesClients => Name::LockedOut,
             Planted::UpgradeUnsaved => Name::BackupBefore,
