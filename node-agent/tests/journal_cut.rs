@@ -84,7 +84,8 @@ fn all_cuts(role: Role, lying: bool, every: u64) -> Count {
     let mut count = Count::default();
     let plot = |at| Plot { at, lying, ..Plot::default() };
     // The upgrade finds others at work once, so that a start in vain is cut, too.
-    let world = World { busy: [(ActionKind::UpgradeDatabase, 1)].into(), ..World::default() };
+    let busy = [(ActionKind::UpgradeDatabase, 1)].into();
+    let world = World { busy, migrated_elsewhere: role == Role::Executor, ..World::default() };
     let fresh = Outside { log: Log::begun(role), world, ..Outside::default() };
     let (clean, end, points) = live(&fresh, &plot(0));
     let wanted = final_state(&clean, end);

@@ -34,6 +34,8 @@ pub struct World {
     pub unit: Option<(Unit, u64)>,
     /// Upgrades that reached the new schema.
     pub upgraded: u32,
+    /// Another member migrates, so this host only sees the result.
+    pub migrated_elsewhere: bool,
     /// Effects that were made although they were there, or beside another one.
     pub doubles: Vec<String>,
     /// Looks so far, to make some of them answer "blocked" or "not yet" first.
@@ -70,7 +72,7 @@ impl World {
     }
 
     pub fn schema(&self) -> &'static str {
-        if self.upgraded > 0 { SCHEMA.1 } else { SCHEMA.0 }
+        if self.upgraded > 0 || self.migrated_elsewhere { SCHEMA.1 } else { SCHEMA.0 }
     }
 
     /// What runs by itself up to `now`.
