@@ -4,6 +4,7 @@
 //! same output on every build. Whoever needs the time passes it in.
 
 pub mod audit;
+pub mod carry;
 pub mod cluster;
 pub mod command_line;
 pub mod compose;

@@ -30,7 +30,7 @@ pub mod self_test;
 pub mod shared;
 mod trial;
 
-pub use adapter::{BeforeStart, DatabaseAdapter, settings::ServerSettings};
+pub use adapter::{BeforeStart, DatabaseAdapter, PREVIEW_KEPT, settings::ServerSettings};
 pub use backup::failed::FailedDatabase;
 pub use shared::{
     authority::{client as tls_client, unverified as unverified_tls_client},

@@ -55,6 +55,8 @@ pub struct Capabilities {
     pub backups_on_executor: bool,
     /// Whether a clean-up can drop the database that a restore has put aside.
     pub drops_failed_database: bool,
+    /// Whether a rollback can keep what was written after the upgrade.
+    pub keeps_later_writes: bool,
     /// Whether a difference between the database and its restored copy can be one that Lockkeeper cannot classify.
     pub unclassified_differences: bool,
     /// Whether several tables can be dumped and restored at once.
@@ -102,6 +104,7 @@ const POSTGRES: Capabilities = Capabilities {
     ],
     backups_on_executor: true,
     drops_failed_database: true,
+    keeps_later_writes: true,
     unclassified_differences: true,
     parallel_dump: true,
     trial: true,
@@ -129,6 +132,7 @@ const MARIADB: Capabilities = Capabilities {
     backup_methods: &[("auto", BackupMethodKind::Auto), ("dump", BackupMethodKind::Dump)],
     backups_on_executor: true,
     drops_failed_database: true,
+    keeps_later_writes: true,
     unclassified_differences: true,
     parallel_dump: false,
     trial: true,
@@ -164,6 +168,7 @@ const SQLSERVER: Capabilities = Capabilities {
     backup_methods: &[("dump", BackupMethodKind::Dump), ("snapshot", BackupMethodKind::Snapshot)],
     backups_on_executor: false,
     drops_failed_database: false,
+    keeps_later_writes: false,
     unclassified_differences: false,
     parallel_dump: false,
     trial: false,
@@ -191,6 +196,7 @@ const SQLITE: Capabilities = Capabilities {
     backup_methods: &[],
     backups_on_executor: true,
     drops_failed_database: false,
+    keeps_later_writes: false,
     unclassified_differences: false,
     parallel_dump: false,
     trial: false,

@@ -22,6 +22,14 @@ pub enum StepValue {
     UndumpedCopies,
     /// What a restore has not brought back, a line each.
     NotRestored,
+    /// Input of the backup and of the upgrade's unlock: record what the migration changes, so that a rollback can keep later writes.
+    Record,
+    /// Output of that unlock: the digest of the record, which lies in the backup's directory.
+    Recorded,
+    /// Input of a restore that keeps later writes: its [`Consent`](crate::carry::Consent), as JSON.
+    Carry,
+    /// Its output: the [`CarryReport`](crate::carry::CarryReport), as JSON. Empty if later writes were discarded.
+    Carried,
     /// Hash of what was copied to this directory.
     Files(String),
     /// Where the writes stood when the database was unlocked.
@@ -71,7 +79,11 @@ pub enum StepValue {
 
 impl StepValue {
     /// All but the copied files.
-    const FIXED: [StepValue; 30] = [
+    const FIXED: [StepValue; 34] = [
+        StepValue::Record,
+        StepValue::Recorded,
+        StepValue::Carry,
+        StepValue::Carried,
         StepValue::BackupCopy,
         StepValue::UndumpedCopies,
         StepValue::NotRestored,
@@ -116,6 +128,10 @@ impl StepValue {
             StepValue::BackupCopy => ("backup", Some("copy")),
             StepValue::UndumpedCopies => ("backup", Some("undumped")),
             StepValue::NotRestored => ("restore", Some("missing")),
+            StepValue::Record => ("carry", Some("record")),
+            StepValue::Recorded => ("carry", Some("recorded")),
+            StepValue::Carry => ("carry", Some("consent")),
+            StepValue::Carried => ("carry", Some("report")),
             StepValue::Files(directory) => ("files", Some(directory)),
             StepValue::OpenedMark => ("opened", Some("mark")),
             StepValue::OpenedNotExempt => ("opened", Some("rest")),
@@ -188,6 +204,10 @@ mod tests {
             ("backup.a-b.undumped", StepValue::UndumpedCopies),
             ("restore.a-b.missing", StepValue::NotRestored),
             ("files.a-b./srv/app-2.0/files.d", StepValue::Files("/srv/app-2.0/files.d".into())),
+            ("carry.a-b.record", StepValue::Record),
+            ("carry.a-b.recorded", StepValue::Recorded),
+            ("carry.a-b.consent", StepValue::Carry),
+            ("carry.a-b.report", StepValue::Carried),
             ("opened.a-b.mark", StepValue::OpenedMark),
             ("held.a-b.mark", StepValue::HeldMark),
             ("migrated.a-b.mark", StepValue::MigratedMark),

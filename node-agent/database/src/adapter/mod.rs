@@ -5,18 +5,22 @@ pub(crate) mod settings;
 pub(crate) mod step;
 
 use crate::{
-    Answer, Copier, FailedDatabase,
+    Answer, Copier, DatabaseCode, FailedDatabase,
     backup::set::BackupSet,
     lockout::schema_state::{SchemaState, schema_state},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    ids::ClusterId, observe::ForeignLocks, plan::action::SchemaProbe, rollout::backup_jobs::BackupTask,
+    carry::CarryReport, ids::ClusterId, observe::ForeignLocks, plan::action::SchemaProbe,
+    rollout::backup_jobs::BackupTask,
 };
 use secrecy::SecretString;
 use settings::ServerSettings;
 use std::collections::BTreeMap;
+
+/// How long the database that a preview has restored waits for the rollback.
+pub const PREVIEW_KEPT: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 
 /// One database, seen from one agent. All calls may be repeated; every call ends within its own limits.
 #[async_trait]
@@ -79,6 +83,19 @@ pub trait DatabaseAdapter: Send + Sync {
         _outputs: &BTreeMap<String, String>,
     ) -> Answer<lockkeeper_core::observe::WrittenRows> {
         Ok(lockkeeper_core::observe::WrittenRows::default())
+    }
+
+    /// What a rollback would keep and lose of the writes since the migration. `record` is the output `Recorded`. Users may be working.
+    ///
+    /// Unless nothing was written, it restores the backup beside the live database and tries the changes there. That takes as long as a
+    /// restore, so it must run to its end. The restored database stays for the rollback, until [`DatabaseAdapter::end_preview`].
+    async fn preview_carry(&self, set: &BackupSet, _record: &str) -> Answer<CarryReport> {
+        Err(DatabaseCode::Unsupported.refuse(format!("{} cannot keep later writes", set.manifest.database)))
+    }
+
+    /// Drops the database that a preview has restored, if nobody has used it for [`PREVIEW_KEPT`].
+    async fn end_preview(&self, _set: &BackupSet) -> Answer<()> {
+        Ok(())
     }
 
     /// Tells it what the log knows of its servers. From then on it acts only on that timeline, and leaves waiting for standbys to the log.

@@ -92,6 +92,8 @@ pub enum DatabaseCode {
     NodesNotInSync,
     /// Replication, jobs or the availability group cannot be switched.
     ServerSetting,
+    /// A rollback would lose later writes that nobody has accepted to lose.
+    NoPlace,
 }
 
 impl DatabaseCode {
@@ -148,6 +150,7 @@ impl DatabaseCode {
             DatabaseCode::WeakerGuarantee => "LK5243",
             DatabaseCode::NodesNotInSync => "LK5248",
             DatabaseCode::ServerSetting => "LK5249",
+            DatabaseCode::NoPlace => lockkeeper_core::carry::NO_PLACE,
         }
     }
 
@@ -199,6 +202,7 @@ impl DatabaseCode {
             DatabaseCode::WeakerGuarantee => "weaker-guarantee",
             DatabaseCode::NodesNotInSync => "nodes-not-in-sync",
             DatabaseCode::ServerSetting => "server-setting",
+            DatabaseCode::NoPlace => "writes-have-no-place",
         }
     }
 
@@ -270,6 +274,7 @@ impl DatabaseCode {
             | DatabaseCode::TrialServer
             | DatabaseCode::InvalidIndex
             | DatabaseCode::ServerSetting
+            | DatabaseCode::NoPlace
             | DatabaseCode::WeakerGuarantee
             | DatabaseCode::InvokerCode => None,
         }
