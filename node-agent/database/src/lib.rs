@@ -12,6 +12,7 @@
 //! | `lockout` | the rules of the fencing table, temporary logins, and whose sessions may stay |
 //! | `backup` | backups on disk, and their verification |
 //! | `trial` | the copy on which a migration is tried: its relay, rate and disk space |
+//! | `carry` | finding and applying the writes that a rollback keeps |
 //! | `adapter` | [`DatabaseAdapter`], which the agent calls and every engine implements |
 //! | `acts` | the steps, written once for all engines that have logins |
 //! | `advisory` | what MariaDB and SQL Server share beyond that |
@@ -23,6 +24,7 @@ mod acts;
 mod adapter;
 mod advisory;
 pub mod backup;
+mod carry;
 pub mod dispatch;
 pub mod engines;
 pub mod lockout;

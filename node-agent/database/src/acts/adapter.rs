@@ -18,9 +18,10 @@ use crate::{
     },
 };
 use async_trait::async_trait;
-use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
+use lockkeeper_agent::host::{Blocked, DatabaseFacts, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::observe::{ForeignLocks, ServerFacts, WrittenRows};
 use lockkeeper_core::{
+    carry::CarryReport,
     ids::ClusterId,
     observe::Replication,
     rollout::{backup_jobs::BackupTask, replication::History},
@@ -107,7 +108,10 @@ where
                 Some(login) => self.drop_perform(work, login).await,
                 None => self.close_perform(work).await,
             },
-            Step::Unlock => self.open_perform(work).await,
+            Step::Unlock => {
+                self.record_tables(work).await;
+                self.open_perform(work).await
+            }
             Step::RestoreDatabase(action) => self.swap_perform(work, action).await,
         }
     }
@@ -129,6 +133,12 @@ where
             Step::Unlock => self.open_postcheck(work).await,
             Step::RestoreDatabase(action) => self.swap_postcheck(work, action).await,
         }
+    }
+
+    /// Adds the outputs that do not depend on how a step was verified.
+    async fn completed(&self, work: &Work, mut done: Done) -> Answer<Done> {
+        done.outputs.extend(self.recorded(work).await?);
+        self.with_position(work, done).await
     }
 
     /// Passes on the `answer` of a step. A session is kept in the application's database only where the next step is ours too: the
@@ -171,9 +181,7 @@ where
 {
     async fn precheck(&self, work: &Work) -> Precheck {
         let seen = match self.look(work).await {
-            Ok(Precheck::AlreadyDone(done)) => {
-                self.with_position(work, done).await.map(Precheck::AlreadyDone)
-            }
+            Ok(Precheck::AlreadyDone(done)) => self.completed(work, done).await.map(Precheck::AlreadyDone),
             other => other,
         };
         self.leaving(work, seen).unwrap_or_else(Refusal::into_precheck)
@@ -203,7 +211,7 @@ where
 
     async fn postcheck(&self, work: &Work) -> Postcheck {
         let seen = match self.look_after(work).await {
-            Ok(Postcheck::Proven(done)) => self.with_position(work, done).await.map(Postcheck::Proven),
+            Ok(Postcheck::Proven(done)) => self.completed(work, done).await.map(Postcheck::Proven),
             other => other,
         };
         self.leaving(work, seen).unwrap_or_else(Refusal::into_postcheck)
@@ -279,6 +287,7 @@ where
                 self.drop_copy(&found, &copy).await?;
             }
         }
+        self.expire_preview(set, true).await?;
         self.forget(set).await?;
         let set = set.clone();
         crate::shared::blocking(move || set.remove_dump()).await
@@ -324,6 +333,14 @@ where
 
     async fn written_rows(&self, outputs: &BTreeMap<String, String>) -> Answer<WrittenRows> {
         self.written_since_unlock(&self.find_answering(Purpose::FencingTable).await?.0, outputs).await
+    }
+
+    async fn preview_carry(&self, set: &BackupSet, record: &str) -> Answer<CarryReport> {
+        self.preview_later_writes(set, record).await
+    }
+
+    async fn end_preview(&self, set: &BackupSet) -> Answer<()> {
+        self.expire_preview(set, false).await
     }
 
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {

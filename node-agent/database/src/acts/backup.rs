@@ -1,6 +1,6 @@
 //! Backup sets: a copy between two equal readings of what was written, proven by a restore beside.
 
-use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
+use super::{Carrier, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode, Refusal,
     backup::{
@@ -83,6 +83,11 @@ pub trait Copies: Writes {
         Err(no_copy(set))
     }
 
+    /// Who keeps later writes in a rollback, where the engine can.
+    fn carrier(&self) -> Option<&dyn Carrier<Self::Found>> {
+        None
+    }
+
     /// Removes what the site's backup tool keeps of a set.
     async fn forget(&self, _set: &BackupSet) -> Answer<()> {
         Ok(())
@@ -141,6 +146,7 @@ where
         let taken_at = found.ask(E::NOW).await?;
         let (backups, name) = (self.backups()?, action.set.clone());
         let draft = blocking(move || Draft::begin(&backups, &name)).await?;
+        Box::pin(self.note_tables(work, &found, &draft.directory)).await;
         let (make, properties) =
             unless_server_went::<E, _>(&found, self.take(&found, &draft.directory, work).await).await?;
         let after = self.mark(&found).await?;

@@ -4,6 +4,7 @@
 mod adapter;
 mod admit;
 mod backup;
+mod carry;
 mod close;
 mod lock_out;
 pub(crate) mod lock_wait;
@@ -24,6 +25,7 @@ mod writes;
 pub use adapter::{Checks, Shows};
 pub use admit::{Admits, MigrationLogin};
 pub use backup::{Copies, Made, Proven, no_copy};
+pub use carry::{Carrier, Later};
 pub use close::Closes;
 pub use lock_out::LocksOut;
 pub use open::{Opens, RevokedAccess};

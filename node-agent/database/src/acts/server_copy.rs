@@ -17,7 +17,7 @@ use lockkeeper_core::{
 use std::path::Path;
 
 impl<E> LoginAdapter<E> {
-    /// The name of a database of ours: a `copy`, or one for a `scratch` test or a `restore`.
+    /// The name of a database of ours: a `copy`, or one for a `scratch` test, a `preview` or a `restore`.
     pub(crate) fn database_for(&self, kind: &str, token: Token) -> String {
         format!("lk_{kind}_{}_{}_{}", self.name, token.generation.0, token.index.0)
     }
@@ -36,6 +36,12 @@ where
 {
     /// Does a job between rollouts. A standby that is down does not matter to it.
     pub(super) async fn run_task(&self, group: &ClusterId, task: &BackupTask) -> Answer<()> {
+        // An agent that was restarted has forgotten its previews.
+        for set in self.backups().and_then(|backups| BackupSet::all(&backups)).unwrap_or_default() {
+            if set.manifest.database == self.name && set.manifest.cluster == *group {
+                self.expire_preview(&set, false).await?;
+            }
+        }
         match task {
             BackupTask::RemoveTrialDump { before } => self.remove_kept_dump(*before).await,
             BackupTask::DropCopies { up_to, keep } => {

@@ -73,6 +73,13 @@ impl<E: Protocol> AdvisorySession<E> {
         Self { version, ..self }
     }
 
+    /// For statements whose rows are streamed.
+    pub fn into_connection(self) -> Answer<E::Connection> {
+        self.connection
+            .into_inner()
+            .ok_or_else(|| DatabaseCode::Unreachable.refuse("the connection is already closed"))
+    }
+
     /// That version; empty if none was noted.
     pub fn version(&self) -> &str {
         &self.version

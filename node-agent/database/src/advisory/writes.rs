@@ -97,7 +97,7 @@ const CHECKSUM: char = '|';
 impl<E: Engine> LoginAdapter<E> {
     async fn reading(&self, found: &ConnectedServer<E>, scope: CounterScope<'_>) -> Answer<String> {
         let statistics = self.statistics(found, scope).await?;
-        Ok(match self.checksum(found, scope).await? {
+        Ok(match self.checksum(found).await? {
             Some(checksum) => format!("{statistics}{CHECKSUM}{checksum}"),
             None => statistics,
         })
@@ -117,7 +117,7 @@ impl<E: Engine> LoginAdapter<E> {
             let remembers = memory(&now).is_some() && memory(before) == memory(&now);
             return Ok(if remembers { RowChange::Uncounted } else { RowChange::Unknown });
         }
-        Ok(match self.checksum(found, scope).await? {
+        Ok(match self.checksum(found).await? {
             Some(now) if now.is_empty() || checksum.is_empty() => RowChange::Unknown,
             Some(now) if now != checksum => RowChange::Uncounted,
             Some(_) | None => RowChange::Rows(0),
@@ -131,9 +131,8 @@ impl<E: Engine> LoginAdapter<E> {
     }
 
     /// Of the tables that the statistics do not cover: none if there are none, and empty if they cannot be read within the limits.
-    async fn checksum(&self, found: &ConnectedServer<E>, scope: CounterScope<'_>) -> Answer<Option<String>> {
-        let mut tables = E::uncounted(&found.server.session, &self.spec.name).await?;
-        tables.retain(|(table, _)| !matches!(scope, CounterScope::Rows(exempt) if exempt.contains(table)));
+    async fn checksum(&self, found: &ConnectedServer<E>) -> Answer<Option<String>> {
+        let tables = E::uncounted(&found.server.session, &self.spec.name).await?;
         if tables.is_empty() {
             return Ok(None);
         }

@@ -19,6 +19,9 @@ use std::{
 const MANIFEST: &str = "manifest.json";
 const PROOF: &str = "proof.json";
 
+/// The directory with what a rollback needs to keep later writes. It is filled after the manifest is written.
+pub(crate) const CARRY: &str = "carry";
+
 /// A set that is being made; nobody takes it for a set.
 #[derive(Debug)]
 pub struct Draft {
@@ -239,7 +242,7 @@ pub fn set_aside(directory: &Path, token: Token) -> Answer<PathBuf> {
     Ok(aside)
 }
 
-/// Sizes and hashes of a directory's files, without manifest and proof.
+/// Sizes and hashes of a directory's files, without manifest, proof and [`CARRY`].
 fn hash_files(directory: &Path) -> Answer<BTreeMap<String, FileEntry>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(directory).map_err(|e| place("list", directory, &e))? {
@@ -247,7 +250,7 @@ fn hash_files(directory: &Path) -> Answer<BTreeMap<String, FileEntry>> {
         let Ok(name) = entry.file_name().into_string() else {
             return Err(damaged(directory, "it holds a file whose name is not text"));
         };
-        if name == MANIFEST || name == PROOF {
+        if [MANIFEST, PROOF, CARRY].contains(&name.as_str()) {
             continue;
         }
         let path = entry.path();

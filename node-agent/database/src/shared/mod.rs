@@ -10,6 +10,7 @@ pub(crate) mod instance;
 pub(crate) mod managed;
 pub(crate) mod means;
 pub(crate) mod purpose;
+pub(crate) mod query;
 pub mod recent;
 pub mod refusal;
 pub(crate) mod removal;

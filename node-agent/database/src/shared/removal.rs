@@ -4,7 +4,7 @@ use crate::{Answer, DatabaseCode};
 use lockkeeper_core::leftovers::ServerTraces;
 
 /// How Lockkeeper names its scratch databases.
-pub(crate) const SCRATCH: &str = "^lk_(trial|check|scratch)_[a-z0-9_-]+$";
+pub(crate) const SCRATCH: &str = "^lk_(trial|check|scratch|preview)_[a-z0-9_-]+$";
 
 /// Nothing is removed while a lockout needs it to end.
 pub(crate) fn refuse_if_locked(traces: &ServerTraces) -> Answer<()> {

@@ -120,6 +120,10 @@ impl Copies for MariaDb {
         self.compare_copied_rows(&found, set, &copy.database).await
     }
 
+    fn carrier(&self) -> Option<&dyn crate::acts::Carrier<Found>> {
+        Some(self)
+    }
+
     async fn server_copies(&self, found: &Found, group: &ClusterId) -> Answer<Vec<String>> {
         self.copies(&found.server.session, group).await
     }

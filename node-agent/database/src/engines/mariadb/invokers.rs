@@ -2,7 +2,7 @@
 //! a view even to describe, dump or create it. So queries are kept from such code, and `check` names the views that remain.
 
 use super::{session::MariadbSession, sql};
-use crate::{Answer, DatabaseCode};
+use crate::{Answer, DatabaseCode, shared::query::names};
 
 /// Routines and views with SQL SECURITY INVOKER. Neither this nor the next query opens a view.
 const INVOKERS: &str = "
@@ -39,27 +39,4 @@ pub(super) async fn none_in_views(session: &MariadbSession, database: &str) -> A
         "the views {} call LOAD_FILE or a function with SQL SECURITY INVOKER, which can run with the administrator's rights",
         views.join(", ")
     )))
-}
-
-/// Whether `name` is a whole word of `query`, in any case.
-fn names(query: &str, name: &str) -> bool {
-    let (query, name) = (query.to_lowercase().replace("``", "`"), name.to_lowercase());
-    let is_word = |letter: char| letter.is_alphanumeric() || letter == '_' || letter == '$';
-    query
-        .match_indices(&name)
-        .any(|(at, _)| !query[..at].ends_with(is_word) && !query[at + name.len()..].starts_with(is_word))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::names;
-
-    #[test]
-    fn only_a_whole_name_counts() {
-        assert!(names("select shop.`Version` ()", "version") && names("select v from meta", "meta"));
-        assert!(
-            !names("select schema_version from metadata", "version")
-                && !names("select v from metadata", "meta")
-        );
-    }
 }

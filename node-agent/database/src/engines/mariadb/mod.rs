@@ -10,10 +10,12 @@ mod backup;
 pub(crate) mod by_hand;
 mod by_login;
 mod capable;
+mod carry;
 mod catalog;
 #[cfg(unix)]
 mod copy;
 mod copy_dump;
+mod counters;
 mod definers;
 #[cfg_attr(windows, path = "disks/windows.rs")]
 mod disks;

@@ -89,9 +89,18 @@ impl MariaDb {
         session: &MariadbSession,
         group: &ClusterId,
     ) -> Answer<Vec<String>> {
+        self.own_databases(session, "scratch|restore", group).await
+    }
+
+    /// Those of these `kinds`.
+    pub(super) async fn own_databases(
+        &self,
+        session: &MariadbSession,
+        kinds: &str,
+        group: &ClusterId,
+    ) -> Answer<Vec<String>> {
         let mine = format!(
-            "select schema_name from information_schema.schemata where {} and (schema_name like 'lk\\_scratch\\_%' \
-             or schema_name like 'lk\\_restore\\_%')",
+            "select schema_name from information_schema.schemata where {} and schema_name regexp '^lk_({kinds})_'",
             marks::condition(session, &self.scratch_mark(group))
         );
         session.column(&mine).await

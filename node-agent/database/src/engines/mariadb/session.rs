@@ -68,9 +68,7 @@ impl Protocol for Maria {
         match connection.query::<mysql_async::Row, _>(sql).await {
             Ok(rows) => Ok(rows.into_iter().map(texts).collect()),
             Err(Error::Server(error)) => Err(Failed::Server(error.code.into(), refused(&error))),
-            Err(other) => {
-                Err(Failed::Gone(DatabaseCode::Unreachable.refuse(format!("the connection ended: {other}"))))
-            }
+            Err(other) => Err(Failed::Gone(lost(other))),
         }
     }
 }
@@ -137,7 +135,15 @@ async fn log_in(instance: &Instance, database: Option<&str>, login: &Login) -> R
     super::tunnel::log_in(instance, options).await
 }
 
-fn texts(row: mysql_async::Row) -> Row {
+/// The refusal for a statement that has failed on a bare connection.
+pub(super) fn lost(error: Error) -> Refusal {
+    match error {
+        Error::Server(error) => refused(&error),
+        other => DatabaseCode::Unreachable.refuse(format!("the connection ended: {other}")),
+    }
+}
+
+pub(super) fn texts(row: mysql_async::Row) -> Row {
     let text = |value| match value {
         Value::NULL => None,
         Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),

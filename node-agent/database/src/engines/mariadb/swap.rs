@@ -8,9 +8,13 @@ mod beside;
 mod in_place;
 mod moves;
 
+pub(super) use in_place::has_binary_log;
+
 use super::{
     Found, MariaDb,
     backup::{holds_privileges, sequences},
+    carry::writer::TableWriter,
+    counters,
     dump::{ActingAs, FILES},
     marks,
     privileges::{note_routines, on_routines},
@@ -21,7 +25,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode, FailedDatabase,
-    acts::{Acting, Restoring, Swaps},
+    acts::{Acting, Later, Restoring, Swaps},
     backup::{manifest::BackupVerification, set::BackupSet},
     lockout::sessions::Sessions as _,
     shared::{durable, purpose::Purpose},
@@ -45,7 +49,7 @@ const PROGRAMS: &str = "
 /// Where a set was restored beside, as far as foreign keys still refer to it: one whose table is missing has nothing to follow.
 const LEFT_BEHIND: &str = "
     select distinct referenced_table_schema from information_schema.key_column_usage
-    where table_schema = {database} and referenced_table_schema regexp '^lk_(restore|copy)_'";
+    where table_schema = {database} and referenced_table_schema regexp '^lk_(preview|restore|copy)_'";
 
 /// Whether a database is kept of a failed upgrade of `live`, as a condition.
 pub(super) fn is_kept_of(live: &str) -> String {
@@ -61,6 +65,7 @@ impl Swaps for MariaDb {
         found: Found,
         set: &BackupSet,
         proof: BackupVerification,
+        later: &Later,
     ) -> Answer<()> {
         self.prove_quiet(&found, None, found.server.session.finish_logins(&self.spec.name).await?).await?;
         let live = self.spec.name.as_str();
@@ -79,7 +84,7 @@ impl Swaps for MariaDb {
         } else {
             // An earlier life may have crashed after the tables changed places.
             if tables(&found.server.session, &failed).await?.is_empty() {
-                self.exchange(work, &found, set, &proof, &failed).await?;
+                self.exchange(work, &found, (set, &proof), &failed, later).await?;
             }
             lead_back(&found.server.session, &failed, live).await?;
             for beside in found.server.session.column(&sql::about(LEFT_BEHIND, live)).await? {
@@ -92,6 +97,7 @@ impl Swaps for MariaDb {
         drop_programs(&inside, live).await?;
         drop(inside);
         self.load(&found, &set.directory, &FILES[1..], live, ActingAs::Dumped).await?;
+        self.add_later(work, &found, (set, &proof), later).await?;
         match Restoring::begin(self, work, &found).await? {
             Some(restoring) => restoring.finish(work, &failed).await,
             None => Ok(()),
@@ -138,9 +144,9 @@ impl MariaDb {
         &self,
         work: &Work,
         found: &Found,
-        set: &BackupSet,
-        proof: &BackupVerification,
+        (set, proof): (&BackupSet, &BackupVerification),
         failed: &str,
+        later: &Later,
     ) -> Answer<()> {
         let session = &found.server.session;
         let live = self.spec.name.as_str();
@@ -153,7 +159,10 @@ impl MariaDb {
             let place = format!("{}.{}", sql::name(live), sql::name(&name));
             session.run(&format!("create sequence if not exists {place} nocache")).await?;
         }
-        let beside = self.beside(work, found, set, proof).await?;
+        let beside = match &later.carried {
+            Some(carried) => carried.clone(),
+            None => self.beside(work, found, set, proof).await?,
+        };
         self.dump_failed_structure(found, set, failed).await?;
         self.record_swap(work, found).await?;
         let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { return Ok(()) };
@@ -172,6 +181,37 @@ impl MariaDb {
         let moved = moves::Move { live, failed, scratch: &beside }.run(&act).await?;
         drop_database(session, &beside).await?;
         act.finish(work, "move-tables", &format!("{moved} tables, the failed ones to {failed}")).await
+    }
+
+    /// Gives the restored live database its counters, and the later writes if it was loaded in place.
+    async fn add_later(
+        &self,
+        work: &Work,
+        found: &Found,
+        (set, proof): (&BackupSet, &BackupVerification),
+        later: &Later,
+    ) -> Answer<()> {
+        if later.positions.is_empty() {
+            return Ok(());
+        }
+        let live = self.spec.name.as_str();
+        let inside = self.inside(found, live, Purpose::Restore).await?;
+        let statements = counters::advancing(&inside, &later.positions).await?;
+        if (later.is_pending() || !statements.is_empty()) && !self.is_altered(work, found).await? {
+            self.verify_restored(found, set, proof).await?;
+            self.note_altered(work).await?;
+        }
+        if later.is_pending() {
+            drop_programs(&inside, live).await?;
+            later
+                .apply(&mut TableWriter::begin(self.inside(found, live, Purpose::Restore).await?).await?)
+                .await?;
+            self.load(found, &set.directory, &FILES[1..], live, ActingAs::Dumped).await?;
+        }
+        for statement in statements {
+            inside.run(&statement).await?;
+        }
+        Ok(())
     }
 
     /// Keeps what cannot move to `failed`, beside the backup.

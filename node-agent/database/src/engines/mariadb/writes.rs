@@ -33,14 +33,14 @@ const CHANGES: &str = "
 /// Whether a table's time moves with every write. That of an Aria, MEMORY or CSV table or of a sequence does not, and neither
 /// server promises it for MyISAM or for partitions. No function may enclose the `and`: MariaDB would evaluate it before it has read
 /// these columns.
-const IS_COUNTED: &str = "(coalesce(engine, '') = 'InnoDB' and table_type <> 'SEQUENCE'
+pub(super) const IS_COUNTED: &str = "(coalesce(engine, '') = 'InnoDB' and table_type <> 'SEQUENCE'
     and coalesce(create_options, '') not like '%partitioned%')";
 
 /// [`CHANGES`] of tables alone. A time that is not reliable may also move long after a write.
 const TABLE_CHANGES: &str = "
     select concat_ws(' ', table_name, engine, changed), coalesce(changed < now(), 1) from (
         select table_name, engine, if({is_counted}, greatest(create_time, coalesce(update_time, create_time)), null) changed
-        from information_schema.tables where table_schema = {database} and table_type <> 'VIEW'{without}
+        from information_schema.tables where table_schema = {database} and table_type <> 'VIEW'
     ) everything order by binary table_name";
 
 /// The other tables, each with its size. Galera's nodes differ in their sequences, which hold no rows of users.
@@ -65,14 +65,7 @@ pub async fn checksum(session: &MariadbSession, table: &str) -> Answer<Option<St
 pub async fn counter(session: &MariadbSession, database: &str, scope: CounterScope<'_>) -> Answer<String> {
     let query = match scope {
         CounterScope::Everything => sql::about(CHANGES, database),
-        CounterScope::Rows(exempt) => {
-            let without: String = exempt
-                .iter()
-                .map(|table| format!(" and binary table_name <> {}", sql::literal(table)))
-                .collect();
-            let (before, after) = TABLE_CHANGES.split_once("{without}").unwrap_or_default();
-            sql::about(&before.replace("{is_counted}", IS_COUNTED), database) + &without + after
-        }
+        CounterScope::Rows(_) => sql::about(&TABLE_CHANGES.replace("{is_counted}", IS_COUNTED), database),
     };
     for _reading in 0..READINGS {
         let rows = session.texts::<2>(&query).await?;
@@ -121,7 +114,7 @@ async fn table_ids(session: &MariadbSession, database: &str) -> Answer<Vec<Strin
     let pattern = database.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_', "%");
     let query = format!(
         "select table_id from information_schema.innodb_sys_tables where name like {}
-           and name not regexp '^(lockkeeper/|lk_(check|trial|scratch|restore|copy)_)' order by 1",
+           and name not regexp '^(lockkeeper/|lk_(check|trial|scratch|preview|restore|copy)_)' order by 1",
         sql::literal(&format!("{}/%", pattern.replace('_', "\\_")))
     );
     session.column(&session.flavor().system_views(&query)).await

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::{Copies, Made, Proven, Reach as _, Reached as _, no_copy},
+    acts::{Carrier, Copies, Made, Proven, Reach as _, Reached as _, no_copy},
     backup::{
         dump_of_copy::Make,
         manifest::{BackupVerification, Reprinted},
@@ -161,6 +161,10 @@ impl Copies for Postgres {
     ) -> Answer<(Make, Proven)> {
         let copy = copy_of(set).ok_or_else(|| no_copy(set))?;
         self.dump_files(found, copy, (set, proof), (directory, scratch)).await
+    }
+
+    fn carrier(&self) -> Option<&dyn Carrier<ConnectedServers>> {
+        Some(self)
     }
 
     async fn forget(&self, set: &BackupSet) -> Answer<()> {

@@ -5,7 +5,7 @@
 //! where the server refuses every change of role. It is then rolled back, as triggers and cursors that it left would run at a commit.
 
 use super::{errors::DENIED, session::PostgresSession, settings::written, sql};
-use crate::{Answer, DatabaseCode};
+use crate::{Answer, DatabaseCode, carry::Sink};
 use lockkeeper_core::cluster::DatabaseSpec;
 
 /// The search path of our own queries.
@@ -20,6 +20,14 @@ const FUNCTION: &str = "
         execute query into answer;
         get diagnostics answered = row_count;
         return pg_catalog.concat(answered, ' ', answer);
+    end $$";
+
+/// The same for a query that answers any number of arrays.
+const ROWS_FUNCTION: &str = "
+    create function pg_temp.lk_rows(query text, path text) returns setof text[] language plpgsql security definer as $$
+    begin
+        execute pg_catalog.concat('set local search_path to ', path);
+        return query execute query;
     end $$";
 
 /// Statements that make the function possible, and keep it out of the server's write counters and away from event triggers. A login that
@@ -99,7 +107,7 @@ pub(super) struct Confined<'s> {
     means: Option<Means>,
 }
 
-struct Means {
+pub(super) struct Means {
     is_superuser: bool,
     database: String,
     without_temporary: Vec<String>,
@@ -139,6 +147,11 @@ impl<'s> Confined<'s> {
         }
     }
 
+    /// For whoever owns the session, and goes on with [`Means::each_row`].
+    pub fn into_means(self) -> Option<Means> {
+        self.means
+    }
+
     /// Undoes everything.
     pub async fn end(self) -> Answer<()> {
         self.session.run("rollback").await
@@ -152,12 +165,43 @@ impl<'s> Confined<'s> {
                 .value(&format!("select concat('1 ', answer.*) from ({query}) answer"), &[])
                 .await;
         };
+        let query = means.hand_over(self.session, reader, "lk_confined", query).await?;
+        self.session.value("select pg_temp.lk_confined($1, $2)", &[&query, &path]).await
+    }
+}
+
+impl Means {
+    /// As [`Confined::row`], for a query whose only column is an array of texts.
+    pub async fn each_row(
+        &self,
+        session: &PostgresSession,
+        reader: Reader<'_>,
+        (path, query): (&str, &str),
+        sink: Sink<'_>,
+    ) -> Answer<()> {
+        session.run(ROWS_FUNCTION).await?;
+        let query = self.hand_over(session, reader, "lk_rows", query).await?;
+        let read = session.each_array("select * from pg_temp.lk_rows($1, $2)", [query, path], sink).await;
+        if !read.as_ref().is_err_and(|refusal| refusal.code == DatabaseCode::Unreachable) {
+            session.run("rollback to savepoint confined").await?;
+        }
+        read
+    }
+
+    /// Gives the temporary `function` to the reader's role. Returns the query that it has to run.
+    async fn hand_over<'q>(
+        &self,
+        session: &PostgresSession,
+        reader: Reader<'_>,
+        function: &str,
+        query: &'q str,
+    ) -> Answer<&'q str> {
         let role = sql::name(reader.role);
         let mut statements = Vec::new();
-        if means.without_temporary.iter().any(|other| other == reader.role) {
-            statements.push(format!("grant temporary on database {} to {role}", means.database));
+        if self.without_temporary.iter().any(|other| other == reader.role) {
+            statements.push(format!("grant temporary on database {} to {role}", self.database));
         }
-        statements.push(format!("alter function pg_temp.lk_confined(text, text) owner to {role}"));
+        statements.push(format!("alter function pg_temp.{function}(text, text) owner to {role}"));
         let query = if reader.has_access {
             query
         } else {
@@ -166,18 +210,18 @@ impl<'s> Confined<'s> {
             "table pg_temp.lk_lent"
         };
         // Not needed for the boundary; but code that asks for `session_user` gets the application's answer.
-        if means.is_superuser {
+        if self.is_superuser {
             statements.push(format!("set local session authorization {role}"));
         }
         statements.push("set local transaction_read_only = on".to_owned());
-        self.session.run(&statements.join("; ")).await.map_err(|refusal| match refusal.code {
+        session.run(&statements.join("; ")).await.map_err(|refusal| match refusal.code {
             DatabaseCode::Admin => {
                 let why = refusal.text.trim_start_matches(DENIED);
                 refusal.code.refuse(format!("permission denied to read as {role}: {why}"))
             }
             _ => refusal,
         })?;
-        self.session.value("select pg_temp.lk_confined($1, $2)", &[&query, &path]).await
+        Ok(query)
     }
 }
 

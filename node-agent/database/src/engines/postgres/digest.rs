@@ -25,7 +25,7 @@ const TABLES: &str = "
 
 /// Before a table is read the server looks at its indexes. A function of theirs may name others without their schema, and must find
 /// them.
-const ANYWHERE: &str = "
+pub(super) const ANYWHERE: &str = "
     select 'pg_catalog, ' || string_agg(quote_ident(nspname), ', ' order by nspname)
     from pg_namespace where nspname !~ '^pg_' and nspname <> 'information_schema'";
 

@@ -13,15 +13,14 @@ use crate::{
 
 /// The newest table's number, or `$1`; the tables up to it with their files; rows written in them, and in newer tables; and which
 /// counters these are. Large objects are rows of a catalog. A view that is kept holds nothing of its own. pg_cron
-/// logs each job that the lockout refuses. `$2` names exempt tables.
+/// logs each job that the lockout refuses.
 const ROWS: &str = "
     with counted as (
         select c.oid::bigint as id, pg_relation_filenode(c.oid) as file,
                pg_stat_get_tuples_inserted(c.oid) + pg_stat_get_tuples_updated(c.oid) + pg_stat_get_tuples_deleted(c.oid) as written
         from pg_class c join pg_namespace n on n.oid = c.relnamespace
         where c.relkind = 'r' and c.relpersistence <> 't' and (n.nspname, c.relname) <> ('cron', 'job_run_details')
-          and (n.nspname !~ '^pg_' and n.nspname <> 'information_schema' or c.oid = 'pg_largeobject'::regclass)
-          and concat(nullif(n.nspname, 'public') || '.', c.relname) <> all($2::text[])),
+          and (n.nspname !~ '^pg_' and n.nspname <> 'information_schema' or c.oid = 'pg_largeobject'::regclass)),
     known as (select coalesce(nullif($1, '')::bigint, max(id)) as newest from counted)
     select newest::text,
         (select md5(string_agg(format('%s %s', id, file), ',' order by id)) from counted where id <= newest),
@@ -45,14 +44,9 @@ pub(super) struct WriteCounters {
 
 impl WriteCounters {
     /// Reads them as they are now; `newest` as in an earlier reading, or empty.
-    pub async fn read(
-        adapter: &Postgres,
-        found: &ConnectedServers,
-        newest: &str,
-        exempt: &[String],
-    ) -> Answer<Self> {
+    pub async fn read(adapter: &Postgres, found: &ConnectedServers, newest: &str) -> Answer<Self> {
         let target = adapter.inspector(found).await?;
-        let row = target.rows(&with_epoch(ROWS, found), &[&newest, &exempt]).await?.into_iter().next();
+        let row = target.rows(&with_epoch(ROWS, found), &[&newest]).await?.into_iter().next();
         let columns = row.and_then(|row| <[Option<String>; 5]>::try_from(row).ok());
         let read = columns.map(|columns| columns.map(Option::unwrap_or_default)).and_then(
             |[newest, tables, rows, newer, epoch]| {
@@ -66,7 +60,7 @@ impl WriteCounters {
         if read.epoch.is_empty() && adapter.uncounted_bytes(found).await? <= Some(SCAN_MAX) {
             let reader = adapter.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
             reader.run(&format!("set statement_timeout = {}", SCAN_LIMIT.as_millis())).await?;
-            match tokio::time::timeout(SCAN_LIMIT, row_versions::read(&reader, exempt)).await {
+            match tokio::time::timeout(SCAN_LIMIT, row_versions::read(&reader)).await {
                 Ok(Ok(versions)) => read.versions = versions,
                 Ok(Err(refusal)) => tracing::warn!(%refusal, "cannot read the tables to compare them"),
                 Err(_elapsed) => tracing::warn!("the tables could not be read in time to compare them"),

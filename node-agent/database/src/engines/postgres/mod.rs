@@ -7,6 +7,7 @@ mod admit;
 mod backup;
 pub(crate) mod by_hand;
 mod capable;
+mod carry;
 mod catalog;
 mod clients;
 mod clone;

@@ -17,17 +17,16 @@ const TABLES: &str = "
         on d.classid = 'pg_class'::regclass and d.objid = c.oid and d.deptype = 'e'
     where c.relkind = 'r' and c.relpersistence <> 't' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
       and (e.oid is null or e.extname <> 'pg_cron' and has_table_privilege(c.oid, 'select'))
-      and concat(nullif(n.nspname, 'public') || '.', c.relname) <> all($1::text[])
     order by c.oid";
 
 const VERSIONS: &str =
     "select count(*) || ' ' || coalesce(sum(hashtextextended(xmin::text, 0)), 0) as versions from only ";
 
-/// Equal texts: no row of the session's database was written in between, unless to an `exempt` table.
-pub(super) async fn read(session: &PostgresSession, exempt: &[String]) -> Answer<String> {
+/// Equal texts: no row of the session's database was written in between.
+pub(super) async fn read(session: &PostgresSession) -> Answer<String> {
     let confined = Confined::begin(session, None).await?;
     let mut hasher = blake3::Hasher::new();
-    for table in session.rows(&TABLES.replace("{reader}", READER), &[&exempt]).await? {
+    for table in session.rows(&TABLES.replace("{reader}", READER), &[]).await? {
         let [Some(name), Some(role), Some(has_access)] = table.as_slice() else {
             return Err(DatabaseCode::QueryShape.refuse("the catalog has an unexpected format"));
         };

@@ -7,15 +7,17 @@ pub use crate::shared::{
 };
 use crate::{
     Answer, DatabaseCode, Refusal,
+    carry::Sink,
     lockout::sessions::PROGRAM,
     shared::{
         authority::{self, AnyCertificate},
         purpose::{CONNECT_LIMIT, KEEP_ALIVE},
     },
 };
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture};
 use secrecy::ExposeSecret;
 use std::{
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -244,6 +246,29 @@ impl PostgresSession {
                 })
                 .collect()
         })
+    }
+
+    /// Streams the rows of a statement whose only column is an array of texts without nulls.
+    pub fn each_array<'a>(
+        &'a self,
+        sql: &'a str,
+        values: [&'a str; 2],
+        sink: Sink<'a>,
+    ) -> BoxFuture<'a, Answer<()>> {
+        Box::pin(
+            self.waited(async move {
+                let mut rows = pin!(
+                    self.connection.client.query_raw(sql, values).await.map_err(|error| failed(&error))?
+                );
+                while let Some(row) = rows.next().await {
+                    let texts: Vec<Text> =
+                        row.and_then(|row| row.try_get(0)).map_err(|error| failed(&error))?;
+                    sink(texts.into_iter().map(|Text(text)| text).collect())?;
+                }
+                Ok(())
+            })
+            .map(Result::flatten),
+        )
     }
 
     /// The first column of every row; a null is an empty text.

@@ -12,13 +12,14 @@ use super::{
     lost_copy::RETAKEN,
     restore::{DUMP, Source, drop_database},
     restore_point::RestorePoint,
+    sequences,
     session::{PostgresSession, Purpose},
     slots, sql,
     standby_sessions::{NOT_ENDED, PENDING, may_have_standbys},
 };
 use crate::{
     Answer, DatabaseCode, FailedDatabase,
-    acts::{Acting, Reach, Restoring, Swaps, Watches},
+    acts::{Acting, Later, Reach, Restoring, Swaps, Watches},
     backup::{
         manifest::{BackupVerification, Reprinted},
         set::BackupSet,
@@ -48,6 +49,7 @@ impl Swaps for Postgres {
         found: ConnectedServers,
         set: &BackupSet,
         proof: BackupVerification,
+        later: &Later,
     ) -> Answer<()> {
         self.prove_quiet(&found, None, found.primary.session.finish_logins(&self.spec.name).await?).await?;
         // Whoever may not end the sessions that are tolerated learns it now, not after hours.
@@ -57,46 +59,39 @@ impl Swaps for Postgres {
         let instance = &found.primary.instance;
         let server = ServerSession::open(instance, &found.login, Purpose::Restore).await?.session;
         self.sweep_scratch(&server, &work.cluster).await?;
-        let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(&work.cluster));
-        let source = set.source(&dump);
         let present = present_name(&server, set).await?;
-        if present.as_ref() == Some(&self.spec.name) {
+        if let Some(carried) = &later.carried {
+            carried.clone_into(&mut beside);
+        } else if present.as_ref() == Some(&self.spec.name) {
             return self.confirm_renamed(work, found, set, &proof).await;
-        }
-        // A crash or a failover has emptied its unlogged tables, and has made the server forget what was written.
-        if let Some(copy) = copy_of(set).filter(|_| present.is_some())
-            && set.dump()?.is_some()
-            && !is_counted(&found, &server, present.as_deref().unwrap_or(copy), set).await?
+        } else if let Some(copy) = copy_of(set)
+            && work.inputs.contains_key(GOES_BACK)
+            && present.as_deref() == Some(copy)
         {
-            return Err(DatabaseCode::BackupDiffers
-                .refuse(format!("the server's write counters do not cover the copy {copy}")));
-        }
-        let renames = work.inputs.contains_key(GOES_BACK) && present.as_deref() == copy_of(set);
-        if let Some(copy) = copy_of(set).filter(|_| renames) {
-            self.prepare_copy(&found, &server, (copy, source), (set, &proof)).await?;
+            refuse_uncounted(&found, &server, set).await?;
+            let dump = set.directory.join(DUMP);
+            self.prepare_copy(&found, &server, (copy, set.source(&dump)), (set, &proof)).await?;
             copy.clone_into(&mut beside);
-        } else if let Some(copy) = copy_of(set) {
-            let proof = self.retake_if_lost(&found, &server, set, copy, proof).await?;
-            self.copy_back(&found, &server, (copy, source), (set, &proof), &beside, &mark).await?;
-        } else if let Some(point) = RestorePoint::of(set) {
-            self.point_back(&found, &server, (set, &point, proof), &beside, &mark).await?;
         } else {
-            self.dump_back(&found, &server, (set, source, proof), &beside, &mark).await?;
+            let proof = match copy_of(set) {
+                Some(copy) => self.retake_if_lost(&found, &server, set, copy, proof).await?,
+                None => proof,
+            };
+            self.restore_aside(&found, &server, (set, proof), &beside).await?;
         }
         drop(server);
+        if later.positions.iter().any(|positions| !positions.is_empty()) {
+            let inside = self.enter_closed(&found, &beside, Purpose::Restore).await?;
+            let statements = sequences::advancing(&inside, &later.positions).await?;
+            if !statements.is_empty() {
+                self.note_altered(work).await?;
+                inside.run_many(&statements).await?;
+            }
+        }
         let found = Self::with_fencing_table(found).await?;
         self.exchange(work, set.name_in_log(), &found, &beside).await?;
-        // A dump has no planner statistics. Missing ones make queries slow, which is no reason to keep users out.
-        if copy_of(set).is_none() {
-            let analyzed = async {
-                self.target(&found.primary.instance, &found.login, Purpose::Restore)
-                    .await?
-                    .run("analyze")
-                    .await
-            };
-            if let Err(refusal) = analyzed.await {
-                tracing::warn!(database = %self.name, %refusal, "the restored database has no planner statistics; run ANALYZE");
-            }
+        if copy_of(set).is_none() && later.carried.is_none() {
+            self.analyze(&found, &self.spec.name).await;
         }
         Ok(())
     }
@@ -177,6 +172,35 @@ impl Postgres {
                     order by 1";
         let [whole, cut] = [&self.spec.name, &sign(&self.spec.name)].map(|name| format!("{name}{FAILED}"));
         found.primary.session.column(kept, &[&whole, &cut]).await
+    }
+
+    /// Restores any kind of backup as the new database `name`, and verifies it.
+    pub(super) async fn restore_aside(
+        &self,
+        found: &ConnectedServers,
+        server: &PostgresSession,
+        (set, proof): (&BackupSet, BackupVerification),
+        name: &str,
+    ) -> Answer<()> {
+        fits(name)?;
+        let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(&set.manifest.cluster));
+        if let Some(copy) = copy_of(set) {
+            refuse_uncounted(found, server, set).await?;
+            self.copy_back(found, server, (copy, set.source(&dump)), (set, &proof), name, &mark).await
+        } else if let Some(point) = RestorePoint::of(set) {
+            self.point_back(found, server, (set, &point, proof), name, &mark).await
+        } else {
+            self.dump_back(found, server, (set, set.source(&dump), proof), name, &mark).await
+        }
+    }
+
+    /// A dump has no planner statistics. Missing ones make queries slow, which is no reason to keep users out.
+    pub(super) async fn analyze(&self, found: &ConnectedServers, name: &str) {
+        if let Err(refusal) =
+            async { self.enter_closed(found, name, Purpose::Restore).await?.run("analyze").await }.await
+        {
+            tracing::warn!(database = name, %refusal, "the restored database has no planner statistics; run ANALYZE");
+        }
     }
 
     /// Restores a dump as `beside`, which must hold what the set was proven to hold.
@@ -270,6 +294,18 @@ impl Postgres {
         }
         act.follow(&self.spec.name, &LockoutRow { captured, ..lockout }).await?;
         act.finish(work, "restore-database", &format!("{failed} is kept")).await
+    }
+}
+
+/// Refuses a copy that has a dump, after a crash or a failover. That has emptied its unlogged tables, and has made the server forget what
+/// was written.
+async fn refuse_uncounted(found: &ConnectedServers, server: &PostgresSession, set: &BackupSet) -> Answer<()> {
+    match present_name(server, set).await? {
+        Some(copy) if set.dump()?.is_some() && !is_counted(found, server, &copy, set).await? => {
+            Err(DatabaseCode::BackupDiffers
+                .refuse(format!("the server's write counters do not cover the copy {copy}")))
+        }
+        _ => Ok(()),
     }
 }
 

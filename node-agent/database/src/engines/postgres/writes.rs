@@ -181,18 +181,18 @@ impl Writes for Postgres {
         format!("the backup was taken at write counter {backup}, it is now {now}")
     }
 
-    async fn standing(&self, found: &ConnectedServers, exempt: &[String]) -> Answer<String> {
-        Ok(WriteCounters::read(self, found, "", exempt).await?.text())
+    async fn standing(&self, found: &ConnectedServers, _exempt: &[String]) -> Answer<String> {
+        Ok(WriteCounters::read(self, found, "").await?.text())
     }
 
     async fn rows_since(
         &self,
         found: &ConnectedServers,
         earlier: &str,
-        exempt: &[String],
+        _exempt: &[String],
     ) -> Answer<RowChange> {
         let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(RowChange::Unknown) };
-        Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest, exempt).await?))
+        Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest).await?))
     }
 
     async fn uncounted_bytes(&self, found: &ConnectedServers) -> Answer<Option<u64>> {

@@ -29,6 +29,7 @@ impl Swaps for SqlServer {
         found: Found,
         set: &BackupSet,
         proof: BackupVerification,
+        _later: &crate::acts::Later,
     ) -> Answer<()> {
         if snapshot::of(set).is_some() {
             return self.revert(work, &found, set, &proof).await;

@@ -15,6 +15,11 @@ use crate::{
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{inventory::Fingerprinter, rollout::files::GOES_BACK};
 
+/// 0.2.0 verified its sets with the definers of the dump.
+fn acting(proof: &BackupVerification) -> ActingAs {
+    if Fingerprinter::of(&proof.content).is_some() { ActingAs::StandIns } else { ActingAs::Dumped }
+}
+
 impl MariaDb {
     /// Returns its name. In a rollback that is the set's own copy, if it has one: only a further attempt at the migration needs
     /// the copy afterwards.
@@ -26,19 +31,15 @@ impl MariaDb {
         proof: &BackupVerification,
     ) -> Answer<String> {
         let session = &found.server.session;
-        // 0.2.0 verified its sets with the definers of the dump.
-        let acting =
-            if Fingerprinter::of(&proof.content).is_some() { ActingAs::StandIns } else { ActingAs::Dumped };
-        let mut large = None;
         if let Some(copy) = ServerCopy::of(set)? {
             let current = copy.current_database(session).await?;
             end_own_sessions(session, &copy.database).await?;
-            self.compare_copied_rows(found, set, &current).await?;
             if current == copy.database && work.inputs.contains_key(GOES_BACK) {
+                self.compare_copied_rows(found, set, &current).await?;
                 drop_programs(session, &current).await?;
                 let compared = async {
-                    self.load(found, &set.directory, &FILES[1..2], &current, acting).await?;
-                    self.compare_beside(found, (set, proof), &current, acting).await
+                    self.load(found, &set.directory, &FILES[1..2], &current, acting(proof)).await?;
+                    self.compare_beside(found, (set, proof), &current, acting(proof)).await
                 };
                 match compared.await {
                     Ok(()) => return Ok(current),
@@ -48,26 +49,41 @@ impl MariaDb {
                 }
                 drop_programs(session, &current).await?;
             }
-            large = Some((current, Vec::from_iter(copy.tables.into_keys())));
         }
-        let name = self.database_for("restore", work.token);
-        let name = self.scratch_name(session, &name, &work.cluster);
-        self.restore_as(found, set, (&FILES[..2], acting), &name, &work.cluster).await?;
+        let name = self.scratch_name(session, &self.database_for("restore", work.token), &work.cluster);
+        self.restore_aside(found, (set, proof), &name).await.map(|()| name)
+    }
+
+    /// Restores the set as the new database `name`, and verifies it.
+    pub(in crate::engines::mariadb) async fn restore_aside(
+        &self,
+        found: &Found,
+        (set, proof): (&BackupSet, &BackupVerification),
+        name: &str,
+    ) -> Answer<()> {
+        let (session, acting) = (&found.server.session, acting(proof));
+        let large = match ServerCopy::of(set)? {
+            Some(copy) => {
+                Some((copy.current_database(session).await?, Vec::from_iter(copy.tables.into_keys())))
+            }
+            None => None,
+        };
+        self.restore_as(found, set, (&FILES[..2], acting), name, &set.manifest.cluster).await?;
         let completed = async {
             if let Some((current, tables)) = &large
                 && let Some((table, why)) =
-                    self.copy_tablespaces(found, (current, &name), tables).await?.pop_first()
+                    self.copy_tablespaces(found, (current, name), tables).await?.pop_first()
             {
                 return Err(
                     DatabaseCode::BackupDamaged.refuse(format!("{current}.{table} cannot be copied: {why}"))
                 );
             }
-            self.compare_copied_rows(found, set, &name).await?;
-            self.compare_beside(found, (set, proof), &name, acting).await
+            self.compare_copied_rows(found, set, name).await?;
+            self.compare_beside(found, (set, proof), name, acting).await
         };
         match completed.await {
-            Ok(()) => Ok(name),
-            Err(refusal) => drop_database(session, &name).await.and(Err(refusal)),
+            Ok(()) => Ok(()),
+            Err(refusal) => drop_database(session, name).await.and(Err(refusal)),
         }
     }
 

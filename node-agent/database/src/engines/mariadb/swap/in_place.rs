@@ -27,7 +27,7 @@ use lockkeeper_agent::host::Work;
 const MARKER: &str = "lk_keeping";
 
 /// Whether this server, or another node of its cluster, writes a binary log.
-pub(super) async fn has_binary_log(session: &MariadbSession) -> Answer<bool> {
+pub(in crate::engines::mariadb) async fn has_binary_log(session: &MariadbSession) -> Answer<bool> {
     for node in [session].into_iter().chain(session.peers.iter().map(|peer| &peer.session)) {
         if node.value("select @@log_bin").await? != "0" {
             return Ok(true);

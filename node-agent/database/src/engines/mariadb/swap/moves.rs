@@ -74,7 +74,7 @@ async fn rename(act: &AccountLock<'_, Maria>, renames: &[String]) -> Answer<()> 
 
 impl MariaDb {
     /// Finishes a move that this or an earlier attempt has begun, and drops the database that it has emptied.
-    pub(super) async fn finish_move(&self, work: &Work, found: &Found) -> Answer<()> {
+    pub(in crate::engines::mariadb) async fn finish_move(&self, work: &Work, found: &Found) -> Answer<()> {
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         let kept = format!("select schema_name from information_schema.schemata where {}", is_kept_of(live));
         let markers = format!(
@@ -83,6 +83,7 @@ impl MariaDb {
         );
         let mut sources = self.scratch_databases(session, &work.cluster).await?;
         sources.extend(self.copies(session, &work.cluster).await?);
+        sources.extend(self.own_databases(session, "preview", &work.cluster).await?);
         for scratch in &sources {
             let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { break };
             match session.texts(&sql::about(&markers, scratch)).await?.first() {
