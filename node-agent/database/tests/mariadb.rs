@@ -29,6 +29,7 @@ mod mariadb {
     mod backup;
     pub mod bed;
     mod capable;
+    mod carry;
     pub mod contract;
     mod crash;
     mod cycle;

@@ -30,6 +30,7 @@ mod postgres {
     mod backup;
     pub mod bed;
     mod capable;
+    mod carry;
     pub mod contract;
     mod copied;
     mod cycle;

@@ -2,6 +2,7 @@
 
 pub mod backup;
 mod capable;
+pub mod carry;
 mod crash;
 pub mod cycle;
 pub mod fence;

@@ -86,20 +86,6 @@ async fn a_write_directly_after_the_unlock_counts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_to_exempt_tables_are_told_from_all_others() {
-    let mut site = Watched::migrating(Bed::new(), &[]).await;
-    site.step(Do::Close, 20).await;
-    site.rollout.inputs.insert(lockkeeper_core::rollout::exempt::EXEMPT_TABLES.into(), r#"["metadata", "it's {database}"]"#.into());
-    let unlocked = site.step(Do::Open, 21).await.outputs;
-    for (write, is_exempt) in [("update metadata set value = '25'", true), (WRITE, false)] {
-        site.bed.server.sql("appdb", write);
-        let counted = site.step(Do::Quiet, 30).await.outputs;
-        assert_eq!((counted["loss.main"] == "0", counted["loss.main.rest"] == "0"), (false, is_exempt), "{write}");
-        assert_eq!(site.bed.adapter("n1").written_rows(&unlocked).await.unwrap().all_exempt, is_exempt);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn without_a_write_every_step_knows_that_and_the_server_ends_as_it_was() {
     let bed = Bed::new();
     let before = bed.watch_settings();

@@ -1,7 +1,7 @@
 //! What the contract of engines needs to know about MariaDB and MySQL.
 
 use super::bed::{Bed, Session, engine, wait_for};
-use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, process::Command};
+use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 pub type Adapter = lockkeeper_database::engines::mariadb::MariaDb;
 
@@ -68,7 +68,27 @@ pub fn session(bed: &Bed, user: &str) -> Session {
     Session::open(bed, user)
 }
 
+/// The one for this engine.
+pub fn spell<T>(_postgres: T, mariadb: T) -> T {
+    mariadb
+}
+
 impl Bed {
+    pub fn as_application(&self, sql: &str) {
+        let output = self.server.client("app", "appdb").args(["-e", sql]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Skips the statements that the server refuses.
+    pub fn tries_as_application(&self, script: &Path) {
+        self.server
+            .client("app", "appdb")
+            .arg("--force")
+            .stdin(fs::File::open(script).unwrap())
+            .output()
+            .unwrap();
+    }
+
     pub fn stopped() -> Self {
         let mut bed = Self::new();
         bed.server.stop();

@@ -4,6 +4,7 @@ use super::{
     bed::*,
     contract::{CONTENT, HALF_A_MIGRATION},
 };
+use crate::contract::carry::Upgraded;
 
 /// Options of the primary and of the replica.
 type Filter = (&'static [&'static str], &'static [&'static str]);
@@ -92,6 +93,29 @@ async fn a_filtered_replica_equals_the_primary_after_a_restore() {
         assert_eq!(pair.bed.server.sql("appdb", CONTENT), before);
         pair.is_equal();
         pair.keeps_failed_rows();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_gets_the_later_writes_that_a_rollback_keeps() {
+    const NONE: Filter = (&[], &[]);
+    for filter in [NONE, BY_DATABASE] {
+        let Pair { bed, replica } = Pair::new(filter);
+        let migration =
+            "update metadata set value = '26'; alter table record add tag int; create table added (n int)";
+        let mut site = Upgraded::by(bed, migration).await;
+        site.bed.as_application(
+            "insert into record (body) values ('new'); update record set body = 'edited' where id = 200;
+             delete from part where id = 7; insert into added values (1)",
+        );
+        let rows = "select id, body, at from record order by id; select * from part order by id";
+        let written = site.read(rows);
+        assert_eq!(site.roll_back().await.kept, 3);
+        assert_eq!(site.read(rows), written);
+        let pair = Pair { bed: site.bed, replica };
+        pair.is_equal();
+        assert_eq!(pair.replica.sql("appdb", rows), pair.bed.server.sql("appdb", rows));
+        assert_eq!(pair.replica.sql("", "show databases like 'lk_preview%'"), "");
     }
 }
 

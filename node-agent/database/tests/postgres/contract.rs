@@ -1,10 +1,10 @@
 //! What the contract of engines needs to know about PostgreSQL.
 
 use super::{
-    bed::{Bed, bin},
+    bed::{Bed, bin, wait_for},
     unknown_clients::Session,
 };
-use std::{collections::BTreeMap, process::Command};
+use std::{collections::BTreeMap, path::Path, process::Command};
 
 pub use super::relay::tool as through_relay;
 
@@ -61,7 +61,29 @@ pub fn session(bed: &Bed, user: &str) -> Session {
     Session::open(bed, user, "chart")
 }
 
+/// The one for this engine.
+pub fn spell<T>(postgres: T, _mariadb: T) -> T {
+    postgres
+}
+
 impl Bed {
+    pub fn as_application(&self, sql: &str) {
+        self.application_runs(&["-v", "ON_ERROR_STOP=1", "-c", sql]);
+    }
+
+    /// Skips the statements that the server refuses.
+    pub fn tries_as_application(&self, script: &Path) {
+        self.application_runs(&["-f", script.to_str().unwrap()]);
+    }
+
+    fn application_runs(&self, arguments: &[&str]) {
+        let mut psql = self.server.psql("app", "appdb");
+        let output = psql.args(["-q", "-c", "set role appowner"]).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let sessions = "select count(*) from pg_stat_activity where usename = 'app'";
+        wait_for("its writes are counted", || self.admin(sessions) == "0");
+    }
+
     pub fn stopped() -> Self {
         let bed = Self::new();
         bed.server.stop();

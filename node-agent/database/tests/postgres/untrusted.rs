@@ -1,8 +1,12 @@
 //! The application's code gets no rights from Lockkeeper. Its markers write into the server's log which rights they have.
 
 use super::{bed::*, schemas::restored_rollout};
+use crate::contract::carry::Upgraded;
 use async_trait::async_trait;
-use lockkeeper_core::cluster::{AdminLogin, SecretRef};
+use lockkeeper_core::{
+    carry::Consent,
+    cluster::{AdminLogin, SecretRef},
+};
 use lockkeeper_database::{Copied, DatabaseAdapter, DatabaseCode, ProgramEnd, ProgramRun, Programs};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -29,15 +33,6 @@ const FUNCTIONS: &str = "select md5(string_agg(pg_get_functiondef(oid), '' order
                          where pronamespace::text::oid = 'public'::regnamespace::oid";
 
 impl Bed {
-    fn as_application(&self, sql: &str) {
-        let mut psql = self.server.psql("app", "appdb");
-        let output = psql
-            .args(["-q", "-v", "ON_ERROR_STOP=1", "-c", "set role appowner", "-c", sql])
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    }
-
     fn log(&self) -> String {
         std::fs::read_to_string(self.server.sockets().join("log")).unwrap()
     }
@@ -92,8 +87,8 @@ async fn the_applications_code_never_runs_as_the_superuser() {
     no_marker_gains_rights(&bed).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nor_as_an_administrator_who_is_no_superuser() {
+/// Its administrator is no superuser.
+fn stewarded() -> Bed {
     let mut bed = marked();
     bed.server.sql(
         "postgres",
@@ -105,7 +100,76 @@ async fn nor_as_an_administrator_who_is_no_superuser() {
     }
     bed.spec.admin =
         Some(AdminLogin { user: "steward".into(), password: SecretRef("steward-secret".into()) });
-    no_marker_gains_rights(&bed).await;
+    bed
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nor_as_an_administrator_who_is_no_superuser() {
+    no_marker_gains_rights(&stewarded()).await;
+}
+
+/// Markers that run when a row is written. `defers` leaves a trigger behind that runs at the commit.
+const GUARDED: &str = "
+    create function late() returns trigger language plpgsql as $$ begin perform public.rights('deferred trigger'); return null; end $$;
+    create function defers() returns boolean language plpgsql as $$
+    begin
+        begin
+            if pg_catalog.to_regclass('pg_temp.trap') is null then
+                create temporary table trap (n int);
+                create constraint trigger late after insert on pg_temp.trap initially deferred for each row execute function public.late();
+                alter table pg_temp.trap enable always trigger late;
+            end if;
+            insert into pg_temp.trap values (1);
+        exception when others then null; end;
+        return public.rights('default');
+    end $$;
+    create table guarded (id int primary key check (checked(id)), n amount, gone boolean default defers());
+    create index on guarded ((n + zero('index')));
+    create constraint trigger late after insert or update or delete on guarded initially deferred for each row execute function late();
+    alter table guarded enable always trigger late;
+    insert into guarded values (1, 1, false), (2, 2, false)";
+const GUARDED_ROWS: &str = "select string_agg(concat_ws(' ', id, n, gone), ', ' order by id) from guarded";
+
+/// An upgrade, and writes after it.
+async fn written(bed: Bed) -> Upgraded {
+    bed.as_application(GUARDED);
+    let site =
+        Upgraded::with(bed, &[], "update versions set value = '26'; alter table guarded drop gone").await;
+    site.bed.as_application("insert into guarded values (3, 3); update guarded set n = 5 where id = 1; delete from guarded where id = 2");
+    site
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nor_when_later_writes_are_carried() {
+    let mut beds = vec![marked()];
+    if major() >= 15 {
+        let bed = stewarded();
+        bed.server.sql("postgres", "grant set on parameter session_replication_role to steward");
+        beds.push(bed);
+    }
+    for bed in beds {
+        let mut site = written(bed).await;
+        let from = site.bed.log().len();
+        let report = site.roll_back().await;
+        assert_eq!((report.kept, report.loses_rows()), (3, false), "{report:?}");
+        assert_eq!(site.bed.markers(0, "administrator"), BTreeSet::new());
+        assert!(site.bed.markers(from, "application").contains("default"));
+        assert_eq!(site.read(GUARDED_ROWS), "1 5 f, 3 3 t");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_administrator_who_cannot_silence_triggers_discards_writes_only_with_consent_to_all() {
+    let mut site = written(stewarded()).await;
+    site.preview().await.unwrap_err();
+    site.lock_out().await;
+    assert_eq!(
+        site.refusal(&Consent { tables: ["guarded".to_owned()].into(), ..Consent::default() }).await,
+        "LK5250"
+    );
+    assert_eq!(site.read("select sum(n) from guarded"), "8");
+    assert_eq!(site.restore(Some(&Consent { all: true, ..Consent::default() })).await, None);
+    assert_eq!(site.read(GUARDED_ROWS), "1 1 f, 2 2 f");
 }
 
 #[tokio::test(flavor = "multi_thread")]
