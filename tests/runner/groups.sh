@@ -106,7 +106,7 @@ on_postgres() { # VERSION
   LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests 'adapters|databases' '^database/postgres::(contract::|postgres::(watch::|managed::|versions::|differences::|damage::|schemas::real_applications))'
 }
 
-short_course() { tests/real-products miniflux --phase={'failed migration','release exits','pages fail',upgrade,rollback}; }
+short_course() { tests/real-products miniflux --phase={'failed migration','release exits','pages fail',upgrade,rollback,'upgrade again'}; }
 
 run_group() {
   case $1 in

@@ -63,6 +63,7 @@ class Customer(Users):
 
 class Camunda(Product):
     OLD, NEW, UNIT = "7.22.0", "7.23.0", "tomcat10"
+    WRITES = "act_hi_procinst"
     SCHEMA = "select max(version_) from act_ge_schema_log"
     # The last of the script's three statements adds this column.
     OBSTACLE = ("alter table act_ru_execution add proc_def_key_ varchar(255)", "alter table act_ru_execution drop proc_def_key_")

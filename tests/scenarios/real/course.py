@@ -14,7 +14,7 @@ from testkit import eventually
 from . import traffic, truth
 from .faults import MIGRATION_FAILS, PAGE_FAILS, Cause, Fault
 from .product import Product
-from .traffic import Request, Traffic
+from .traffic import EDITED, Request, Reviser, Traffic
 
 # The exit status of `upgrade`, by its result.
 STATUS = {"completed": 0, "rolled-back": 4}
@@ -31,6 +31,11 @@ class Course:
         self.product, self.site = product, product.site
         self.answers: dict[str, Any] = {}
         self.acknowledged: dict[str, Request] = {}
+        # The writes that were edited, and those that were deleted and so have left `acknowledged`.
+        self.edited: set[str] = set()
+        self.deleted: set[str] = set()
+        # By table, the rows for which the last rollback's preview had no place.
+        self.named: dict[str, int | None] = {}
         # What the last rollback has said it would lose, "writes" or "files", and from when to when.
         self.announcement: tuple[set[str], float, float] = (set(), 0, 0)
         self.announced: dict[str, set[str]] = {"writes": set(), "files": set()}
@@ -111,6 +116,7 @@ class Course:
         assert (self.site.sql(self.product.SCHEMA) == self.old_schema) == (version == self.product.OLD), "the schema is the other version's"
         print(f"{name}: ", end="")
         cell = self.judge(sent)
+        self.read_back()
         self.product.verify(version)
         return cell
 
@@ -193,17 +199,62 @@ class Course:
         assert not rollout["halts"], rollout["halts"]
         assert not self.patience or ending["hold"]["held"] > 0, ending
 
+    def revise(self) -> None:
+        """Edits and deletes the oldest writes, which the backup has, and the newest ones, which it lacks."""
+        if not isinstance(self.users, Reviser):
+            return
+        untouched = set(self.acknowledged) - self.edited - self.lost["writes"]
+        first, second, *_, last_but_one, last = sorted(untouched, key=lambda name: self.acknowledged[name].sent)
+        for edited, deleted in [(first, second), (last, last_but_one)]:
+            self.users.edit(edited)
+            self.users.delete(deleted)
+            self.edited.add(edited)
+            self.deleted.add(deleted)
+            del self.acknowledged[deleted]
+        self.read_back()
+
+    def undone(self) -> set[str]:
+        """The writes whose edit or deletion the running release does not show."""
+        shown = self.users.read() if isinstance(self.users, Reviser) else {}
+        return {name for name in self.edited if EDITED not in str(shown.get(name))} | (self.deleted & set(shown))
+
+    def read_back(self) -> None:
+        """Once writes were revised, the running release must show each as its user has left it."""
+        if isinstance(self.users, Reviser) and self.edited | self.deleted:
+            missing, undone = set(self.acknowledged) - self.lost["writes"] - set(self.users.read()), self.undone()
+            assert not missing and not undone, f"the product does not show the writes {missing}, or the changes to {undone}"
+
+    def check_losses(self, carry: dict[str, Any], previewed: set[str]) -> None:
+        """What the preview has named is lost, and it has counted at least what is lost of the writes that it could see."""
+        self.named = {table: lost["rows"] for table, lost in carry["lost"].items()}
+        print(f"the preview keeps {carry['kept']} rows, and has no place for {carry['lost'] or 'none'}")
+        schema = "database()" if self.site.engine == "mariadb" else "current_schema()"
+        tables = self.site.sql(f"select table_name from information_schema.tables where table_schema = {schema}")
+        assert not [table for table in tables if "new-table" in carry["lost"].get(table, {}).get("reasons", [])], "the old schema has these tables"
+        if self.product.WRITES in self.named and not self.product.KEEPS_ALL:
+            undone, rows = self.undone(), set(self.product.rows())
+            lost, counted = (previewed - rows) | undone, self.named[self.product.WRITES]
+            print(f"{len(lost)} of the client's changes before the preview are lost")
+            assert lost and (counted is None or len(lost) <= counted), (lost, self.named)
+            self.edited, self.deleted = self.edited - undone, self.deleted - undone
+
     def rollback(self) -> None:
+        self.revise()
+        previewed = set(self.acknowledged) - self.lost["writes"]
         preview = json.loads(self.site.type("lockkeeper rollback --dry-run --json"))
+        carry = preview["backups"]["main"].get("carry")
+        assert carry, f"the rollback would discard all later writes: {preview}"
+        assert bool(carry["lost"]) == (preview["loses_data"] and not preview["only_files"]), preview
         self.site.type(ROLLBACK)
-        loses = {"writes": preview["loses_data"] and not preview["only_files"]}
-        loses["files"] = any(files.get("set_aside") for files in preview["files"].values())
-        backup = min(backup["taken"] for backup in preview["backups"].values()) / 1000
+        self.serves(self.product.OLD)
+        self.check_losses(carry, previewed)
+        loses = {"writes": self.product.WRITES in self.named, "files": any(files.get("set_aside") for files in preview["files"].values())}
+        backup = preview["backups"]["main"]["taken"] / 1000
         rollout = json.loads(self.site.type("lockkeeper status --json"))["rollout"]
         assert rollout["state"] == "restored", rollout
         # A write that was held during the rollback is answered by the old release, and must be kept.
         stopped = max(step["ended"] for step in rollout["steps"] if step["action"] == "stop-service" and step["ended"]) / 1000
-        self.announcement = ({kind for kind in loses if loses[kind]}, backup, stopped)
+        self.announcement = ({kind for kind in loses if loses[kind] and not self.product.KEEPS_ALL}, backup, stopped)
 
     def rolled_back(self, version: str, cause: Cause) -> dict[str, Any]:
         """Returns the report of the trial."""
@@ -246,6 +297,7 @@ class Course:
         product = self.product
         row = [product.name, f"{product.OLD} to {product.NEW}", self.commands, len(self.answers), sum(map(is_script, self.answers.values()))]
         columns = ["product", "versions", "commands", "answers", "scripts", f"failed requests: {phases[0]}", *phases[1:]]
-        columns += ["outage", "longest wait", "lost writes", "lost files"]
-        for cells in [columns, [*row, *failed, self.outage, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
+        columns += ["outage", "longest wait", "lost writes", "lost files", "rows without a place"]
+        named = ", ".join(f"{'some' if rows is None else rows} of {table}" for table, rows in self.named.items()) or "none"
+        for cells in [columns, [*row, *failed, self.outage, f"{self.longest_wait:.0f} s", loss("writes"), loss("files"), named]]:
             print("|", " | ".join(map(str, cells)), "|")

@@ -14,6 +14,7 @@ from existing.site import PASSWORD, Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 ROOT, PORT, TOKEN = "/opt/directus", 8055, "of-the-administrator"
 UPLOADS = f"{ROOT}/uploads"
@@ -44,20 +45,31 @@ WantedBy=multi-user.target
 NPM = "ignore-scripts=true\naudit=false\nfund=false\nupdate-notifier=false\n"
 
 
-class Editor(Users):
+class Editor(Reviser):
     """Uploads files."""
 
     PAUSE = 1.0
+    headers = {"Authorization": f"Bearer {TOKEN}"}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "multipart/form-data; boundary=part"}
+        headers = self.headers | {"Content-Type": "multipart/form-data; boundary=part"}
         part = f'Content-Disposition: form-data; name="file"; filename="{name}.txt"\r\nContent-Type: text/plain\r\n\r\n{name}'
         connection.request("POST", "/files", f"--part\r\n{part}\r\n--part--\r\n", headers)
         return str(connection.getresponse().status)
 
+    def edit(self, name: str) -> None:
+        self.api("PATCH", f"/files/{self.read()[name]['id']}", {"description": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"/files/{self.read()[name]['id']}")
+
+    def read(self) -> dict[str, Any]:
+        return {file["filename_download"].split(".")[0]: file for file in self.api("GET", "/files?limit=-1")["data"]}
+
 
 class Directus(Product):
     OLD, NEW, UNIT = "11.13.4", "11.14.1", "directus"
+    WRITES = "directus_files"
     SCHEMA = "select count(*) from directus_migrations"
     PAGE = "/admin/login"
     # Staging it takes minutes.

@@ -13,6 +13,7 @@ from existing.site import Users
 from . import downloads, faults, truth
 from .faults import Fault
 from .product import Product
+from .traffic import EDITED, Reviser
 
 VENV, PORT, HUB, TOKEN = "/opt/jupyterhub", 8000, "/jupyter/hub", "0123456789abcdef"
 CONFIG, UNIT_FILE = f"{VENV}/etc/jupyterhub/jupyterhub_config.py", f"{VENV}/etc/systemd/jupyterhub.service"
@@ -62,16 +63,30 @@ def write_wheel(path: Path, files: dict[str, bytes], record: str, program: str) 
             wheel.writestr(entry, content)
 
 
-class Teacher(Users):
+class Teacher(Reviser):
     PAUSE, STORED = 1.0, "201"
+    headers = {"Authorization": f"token {TOKEN}"}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        connection.request("POST", f"{HUB}/api/groups/{name}", "{}", {"Authorization": f"token {TOKEN}"})
+        connection.request("POST", f"{HUB}/api/groups/{name}", "{}", self.headers)
         return str(connection.getresponse().status)
+
+    def edit(self, name: str) -> None:
+        self.api("PUT", f"{HUB}/api/groups/{name}/properties", {"note": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"{HUB}/api/groups/{name}")
+
+    def read(self) -> dict[str, Any]:
+        found: dict[str, Any] = {}
+        while groups := self.api("GET", f"{HUB}/api/groups?offset={len(found)}&limit=200"):
+            found |= {group["name"]: group for group in groups}
+        return found
 
 
 class JupyterHub(Product):
     OLD, NEW, UNIT, RECOGNISED = "4.1.6", "5.2.1", "jupyterhub", False
+    WRITES = "groups"
     SCHEMA, PAGE = "select version_num from alembic_version", f"{HUB}/login"
     # The last migration cannot record itself.
     OBSTACLE = (

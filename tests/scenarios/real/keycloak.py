@@ -12,6 +12,7 @@ from testkit import eventually
 from . import downloads, faults, truth
 from .faults import Fault
 from .product import Product
+from .traffic import EDITED, Reviser
 
 ROOT, TOKENS = "/opt/keycloak", "/realms/master/protocol/openid-connect/token"
 LOGIN = "grant_type=client_credentials&client_id=robot&client_secret=of-the-robot"
@@ -34,21 +35,30 @@ def token(member: Host) -> str:
     return str(json.loads(member.run(f"curl -sf --data '{LOGIN}' 127.0.0.1:8080{TOKENS}"))["access_token"])
 
 
-class Registrar(Users):
+class Registrar(Reviser):
     PAUSE, STORED = 0.5, "201"
 
     def __init__(self, balancer: Host, token: str) -> None:
-        super().__init__(balancer)
-        self.token = token
+        super().__init__(balancer, "/admin/realms/master/users")
+        self.headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        connection.request("POST", "/admin/realms/master/users", json.dumps({"username": name}), headers)
+        connection.request("POST", self.path, json.dumps({"username": name}), self.headers)
         return str(connection.getresponse().status)
+
+    def edit(self, name: str) -> None:
+        self.api("PUT", f"{self.path}/{self.read()[name]['id']}", {"username": name, "firstName": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"{self.path}/{self.read()[name]['id']}")
+
+    def read(self) -> dict[str, Any]:
+        return {user["username"]: user for user in self.api("GET", f"{self.path}?briefRepresentation=true&max=100000")}
 
 
 class Keycloak(Product):
     OLD, NEW, UNIT = "26.4.0", "26.7.3", "keycloak"
+    WRITES = "user_entity"
     SCHEMA = "select version from migration_model order by update_time desc limit 1"
     PAGE = "/realms/master/account/"
     # Liquibase applies the first three changes, and cannot record the fourth.

@@ -13,22 +13,33 @@ from existing.site import Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 VENV, INI, PORT = "/opt/kinto/env", "/etc/kinto/kinto.ini", 8888
 LOGIN = "admin:of-the-admin"
 
 
-class Client(Users):
+class Client(Reviser):
     """Kinto answers 409 when two writes to one collection meet in the same millisecond. So these come from many users, with one each."""
 
     STORED, COLLECTIONS = "201", 100
     turns = itertools.count()
+    headers = {"Authorization": f"Basic {base64.b64encode(LOGIN.encode()).decode()}"}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
         collection = f"notes-{next(self.turns) % self.COLLECTIONS}"
-        authorization = {"Authorization": f"Basic {base64.b64encode(LOGIN.encode()).decode()}"}
-        connection.request("PUT", f"/v1/buckets/default/collections/{collection}/records/{name}", headers=authorization)
+        connection.request("PUT", f"/v1/buckets/default/collections/{collection}/records/{name}", headers=self.headers)
         return str(connection.getresponse().status)
+
+    def edit(self, name: str) -> None:
+        self.api("PATCH", self.read()[name]["path"], {"data": {"note": EDITED}})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", self.read()[name]["path"])
+
+    def read(self) -> dict[str, Any]:
+        paths = [f"/v1/buckets/default/collections/notes-{number}/records" for number in range(self.COLLECTIONS)]
+        return {record["id"]: record | {"path": f"{path}/{record['id']}"} for path in paths for record in self.api("GET", path)["data"]}
 
 
 class Kinto(Product):
@@ -36,7 +47,8 @@ class Kinto(Product):
     SCHEMA = "select max(value::int) from metadata where name = 'storage_schema_version'"
     # There are three migrations. The last one cannot record itself.
     OBSTACLE = ("alter table metadata add constraint obstacle check (value <> '26')", "alter table metadata drop constraint obstacle")
-    PAGE, TABLES = "/v1/", ("metadata", "objects")
+    PAGE = "/v1/"
+    MIGRATED, WRITES, KEEPS_ALL = "metadata", "objects", True
 
     @classmethod
     def download(cls, directory: Path) -> None:
@@ -67,7 +79,7 @@ class Kinto(Product):
         return Client(self.balancer)
 
     def rows(self) -> list[str]:
-        return self.site.sql("select id from objects where resource_name = 'record'")
+        return self.site.sql("select id from objects where resource_name = 'record' and not deleted")
 
     def running(self, member: Host) -> str:
         return str(json.loads(member.run(f"curl -sf 127.0.0.1:{PORT}/v1/"))["project_version"])

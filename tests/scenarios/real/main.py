@@ -65,7 +65,7 @@ def main() -> bool:
                 course: Course = Uneven(site, options.seed, options.uneven)
             else:
                 product = load(name)(site, name)
-                course = ComposeCourse(product) if isinstance(product, Compose) else (Unattended if product.TABLES else Course)(product)
+                course = ComposeCourse(product) if isinstance(product, Compose) else (Unattended if product.MIGRATED else Course)(product)
             course.run(options.discover_only, options.phase)
 
         return play(name, case, cache, options.keep)

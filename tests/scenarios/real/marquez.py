@@ -11,6 +11,7 @@ from testkit import eventually
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 JAR, CONFIG = "/opt/marquez/marquez-api.jar", "/etc/marquez/marquez.yml"
 SETTINGS = """server:
@@ -42,14 +43,25 @@ WantedBy=multi-user.target
 MANIFEST = "import sys, zipfile; print(zipfile.ZipFile(sys.argv[1]).read('META-INF/MANIFEST.MF').decode())"
 
 
-class Engineer(Users):
+class Engineer(Reviser):
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
         connection.request("PUT", f"/api/v1/namespaces/{name}", json.dumps({"ownerName": "test"}), {"Content-Type": "application/json"})
         return str(connection.getresponse().status)
 
+    def edit(self, name: str) -> None:
+        # A namespace's description cannot be changed.
+        self.api("PUT", f"/api/v1/namespaces/{name}", {"ownerName": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"/api/v1/namespaces/{name}")
+
+    def read(self) -> dict[str, Any]:
+        return {one["name"]: one for one in self.api("GET", "/api/v1/namespaces?limit=100000")["namespaces"] if not one["isHidden"]}
+
 
 class Marquez(Product):
     OLD, NEW, UNIT, RECOGNISED = "0.49.0", "0.50.0", "marquez", False
+    WRITES = "namespaces"
     SCHEMA = "select count(*) from flyway_schema_history"
     # The last of the release's migrations adds this column.
     OBSTACLE = ("alter table jobs add current_run_uuid uuid", "alter table jobs drop current_run_uuid")
@@ -79,7 +91,7 @@ class Marquez(Product):
         return Engineer(self.balancer)
 
     def rows(self) -> list[str]:
-        return self.site.sql("select name from namespaces")
+        return self.site.sql("select name from namespaces where is_hidden is not true")
 
     def running(self, member: Host) -> str:
         manifest = member.run(f"""curl -sf -o /dev/null 127.0.0.1:8081/healthcheck

@@ -70,6 +70,7 @@ class Editor(Users):
 class MediaWiki(Product):
     # Debian's pool keeps only the newest patch releases, so `__init__` reads which those are.
     OLD, NEW, UNIT = "1.39", "1.43", "apache2"
+    WRITES = "image"
     SCHEMA = "select count(*) from information_schema.tables where table_schema = database() and table_name = 'block_target'"
     # The migration creates this table together with block_target, after many other changes.
     OBSTACLE = ("create table block (obstacle int primary key)", "drop table block")

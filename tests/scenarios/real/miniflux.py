@@ -12,21 +12,32 @@ from existing.site import PASSWORD, Users
 from . import faults, truth
 from .faults import Fault
 from .product import Product
+from .traffic import EDITED, Reviser
 
 
-class Subscriber(Users):
+class Subscriber(Reviser):
     PAUSE, STORED = 0.4, "201"
+    headers = {"X-Auth-Token": miniflux.TOKEN}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        connection.request("POST", "/v1/categories", json.dumps({"title": name}), {"X-Auth-Token": miniflux.TOKEN})
+        connection.request("POST", "/v1/categories", json.dumps({"title": name}), self.headers)
         return str(connection.getresponse().status)
+
+    def edit(self, name: str) -> None:
+        self.api("PUT", f"/v1/categories/{self.read()[name]['id']}", {"title": f"{name} {EDITED}"})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"/v1/categories/{self.read()[name]['id']}")
+
+    def read(self) -> dict[str, Any]:
+        return {category["title"].split()[0]: category for category in self.api("GET", "/v1/categories")}
 
 
 class Miniflux(Product):
     OLD, NEW, UNIT = miniflux.OLD, miniflux.NEW, "miniflux"
     SCHEMA, OBSTACLE = "select version from schema_version", miniflux.CONFLICT
     PAGE, BALANCER = "/", "nginx"
-    TABLES = ("integrations", "categories")
+    MIGRATED, WRITES, KEEPS_ALL = "integrations", "categories", True
 
     @classmethod
     def download(cls, directory: Path) -> None:
@@ -40,7 +51,7 @@ class Miniflux(Product):
         return Subscriber(self.balancer)
 
     def rows(self) -> list[str]:
-        return self.site.sql("select title from categories")
+        return self.site.sql("select split_part(title, ' ', 1) from categories")
 
     def running(self, member: Host) -> str:
         return miniflux.running(member)

@@ -10,6 +10,7 @@ from existing.site import Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 VENV = "/opt/mlflow/venv"
 SERVICE = f"User=mlflow\nWorkingDirectory=/var/lib/mlflow\nEnvironmentFile=/etc/mlflow/env\nEnvironment=PATH={VENV}/bin:/usr/bin"
@@ -17,8 +18,22 @@ SERVICE = f"User=mlflow\nWorkingDirectory=/var/lib/mlflow\nEnvironmentFile=/etc/
 SETTINGS = "MLFLOW_DISABLE_TELEMETRY=true\nMLFLOW_WORKERS=1\nMLFLOW_SERVER_ENABLE_JOB_EXECUTION=false\n"
 
 
+class Scientist(Reviser):
+    API = "/api/2.0/mlflow/experiments"
+
+    def edit(self, name: str) -> None:
+        self.api("POST", f"{self.API}/update", {"experiment_id": self.read()[name]["experiment_id"], "new_name": f"{name} {EDITED}"})
+
+    def delete(self, name: str) -> None:
+        self.api("POST", f"{self.API}/delete", {"experiment_id": self.read()[name]["experiment_id"]})
+
+    def read(self) -> dict[str, Any]:
+        return {one["name"].split()[0]: one for one in self.api("POST", f"{self.API}/search", {"max_results": 50_000})["experiments"]}
+
+
 class MLflow(Product):
     OLD, NEW, UNIT = "2.22.4", "3.14.0", "mlflow"
+    WRITES = "experiments"
     SCHEMA = "select * from alembic_version"
     # A table that MLflow 3 adds.
     OBSTACLE = ("set role mlflow; create table logged_models ()", "drop table logged_models")
@@ -46,10 +61,10 @@ class MLflow(Product):
         return [member.run(f"test ! -L {VENV}; cd {VENV}; {listing}") for member in self.members]
 
     def users(self) -> Users:
-        return Users(self.balancer, "/api/2.0/mlflow/experiments/create")
+        return Scientist(self.balancer, f"{Scientist.API}/create")
 
     def rows(self) -> list[str]:
-        return self.site.sql("select name from experiments")
+        return [name.split()[0] for name in self.site.sql("select name from experiments where lifecycle_stage = 'active'")]
 
     def running(self, member: Host) -> str:
         return member.run("curl -sf 127.0.0.1:5000/version")

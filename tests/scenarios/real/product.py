@@ -19,14 +19,18 @@ class Product(ABC):
     SCHEMA: str
     # SQL that makes the migration fail and leaves the old release working, and SQL that undoes it. Both run as the superuser.
     OBSTACLE: tuple[str, str]
+    # The table that `rows` reads.
+    WRITES: str
+    # Whether a rollback must keep all of the client's writes, whatever its preview says.
+    KEEPS_ALL = False
     # A page that needs no login. It is requested together with each write.
     PAGE = ""
     # How it shows that a release has exited.
     ON_EXIT = UNIT_EXITS
     # What course.py takes it through.
     PHASES = ["failed migration", "release exits", "pages fail", "upgrade", "rollback", "upgrade again"]
-    # With these it goes through the phases of unattended.py too: a table that its migration writes, and that of the client's writes.
-    TABLES: tuple[str, str] | None = None
+    # With this it goes through the phases of unattended.py too: a table that its migration writes.
+    MIGRATED = ""
     # Whether Lockkeeper has a product file for it. Without one, discover must ask for all that it cannot observe.
     RECOGNISED = True
 
@@ -50,7 +54,9 @@ class Product(ABC):
 
     @abstractmethod
     def users(self) -> Users:
-        """Its `send` writes through the balancer. That is called every PAUSE seconds, while earlier calls may still be waiting."""
+        """Its `send` writes through the balancer. That is called every PAUSE seconds, while earlier calls may still be waiting.
+
+        A `Reviser` edits and deletes too."""
 
     @abstractmethod
     def rows(self) -> list[str]:

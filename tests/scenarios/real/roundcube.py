@@ -36,6 +36,7 @@ class Visitor(Users):
 class Roundcube(Product):
     # `__init__` reads which versions Debian's pool had.
     OLD, NEW, UNIT, RECOGNISED = "oldest", "newest", "apache2", False
+    WRITES = "session"
     SCHEMA = "select count(*) from information_schema.columns where table_name = 'labels' and table_schema in ('roundcube', 'public')"
     OBSTACLE = ("create table colours (obstacle int primary key)", "drop table colours")
 

@@ -115,6 +115,7 @@ class Sender(Users):
 
 class Synapse(Product):
     OLD, NEW, UNIT = "1.135.2", "1.144.0", "matrix-synapse"
+    WRITES = "event_json"
     SCHEMA = "select version from schema_version"
     # The migration cannot record that it has reached the new schema.
     OBSTACLE = ("alter table schema_version add constraint obstacle check (version < 93)", "alter table schema_version drop constraint obstacle")

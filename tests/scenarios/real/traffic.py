@@ -3,17 +3,52 @@
 import contextlib
 import http.client
 import itertools
+import json
 import threading
 import time
 import uuid
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
 from existing.site import Users
 from testkit import eventually
 
 # Above the longest wait that a plan can state. `failures` applies the plan's own figure.
 TIMEOUT = 450
+EDITED = "revised"
+
+
+class Reviser(Users, ABC):
+    """Also edits, deletes and reads its writes through the product. These raise if the product refuses."""
+
+    # Sent by `api`.
+    headers: dict[str, str] = {}
+
+    @abstractmethod
+    def edit(self, name: str) -> None:
+        """Adds the word EDITED to the write."""
+
+    @abstractmethod
+    def delete(self, name: str) -> None: ...
+
+    @abstractmethod
+    def read(self) -> dict[str, Any]:
+        """By name, what the product shows of each write."""
+
+    def connect(self) -> contextlib.closing[http.client.HTTPConnection]:
+        return contextlib.closing(http.client.HTTPConnection(self.address, timeout=TIMEOUT))
+
+    def api(self, method: str, path: str, body: Any = None) -> Any:
+        """Sends and returns JSON."""
+        with self.connect() as connection:
+            headers = self.headers if body is None else self.headers | {"Content-Type": "application/json"}
+            connection.request(method, path, None if body is None else json.dumps(body), headers)
+            answer = connection.getresponse()
+            text = answer.read()
+        assert answer.status < 300, f"{method} {path}: {answer.status} {text[:300]!r}"
+        return json.loads(text) if text.startswith((b"{", b"[")) else None
 
 
 @dataclass(frozen=True)

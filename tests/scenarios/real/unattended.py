@@ -61,11 +61,10 @@ class Unattended(Course):
 
     def hanging_migration(self) -> None:
         product = self.product
-        assert product.TABLES
         # The site changes after the trial, which `upgrade` does not repeat.
         self.site.type(f"lockkeeper trial --to {product.NEW}")
         planned = json.loads(self.site.type(f"lockkeeper plan --to {product.NEW} -o held.plan --json", 2))["client_wait"]
-        self.site.sql(f"set role {self.site.database}; {HANG.format(table=product.TABLES[0])}")
+        self.site.sql(f"set role {self.site.database}; {HANG.format(table=product.MIGRATED)}")
         ending, _ = self.upgrade_to(product.NEW, "rolled-back")
         assert (ending["failure"]["code"], ending["client_wait"]) == ("outage-too-long", planned) and ending["hold"]["held"] > 0, ending
         self.site.sql("drop function hang cascade")
@@ -107,8 +106,7 @@ class Unattended(Course):
 
     def failing_writes(self) -> str:
         """After an upgrade the health check passes, and every write fails."""
-        assert self.product.TABLES
-        table = self.product.TABLES[1]
+        table = self.product.WRITES
         self.site.sql(f"alter table {table} add constraint refusal check (false) not valid")
 
         def reported() -> None:

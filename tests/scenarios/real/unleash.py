@@ -10,6 +10,7 @@ from existing.site import PASSWORD, Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 ROOT, PORT, TOKEN = "/opt/unleash", 4242, "*:*.0123456789abcdef"
 SERVER = """const unleash = require('unleash-server');
@@ -42,18 +43,30 @@ WantedBy=multi-user.target
 NPM = "ignore-scripts=true\naudit=false\nfund=false\nupdate-notifier=false\n"
 
 
-class Developer(Users):
+class Developer(Reviser):
     # An installation may have 5,000 flags.
     PAUSE, STORED = 0.5, "201"
+    FLAGS = "/api/admin/projects/default/features"
+    headers = {"Authorization": TOKEN}
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        headers = {"Authorization": TOKEN, "Content-Type": "application/json"}
-        connection.request("POST", "/api/admin/projects/default/features", json.dumps({"name": name}), headers)
+        connection.request("POST", self.FLAGS, json.dumps({"name": name}), self.headers | {"Content-Type": "application/json"})
         return str(connection.getresponse().status)
+
+    def edit(self, name: str) -> None:
+        self.api("PUT", f"{self.FLAGS}/{name}", {"name": name, "description": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.api("DELETE", f"{self.FLAGS}/{name}")
+        self.api("DELETE", f"/api/admin/archive/{name}")
+
+    def read(self) -> dict[str, Any]:
+        return {flag["name"]: flag for flag in self.api("GET", self.FLAGS)["features"]}
 
 
 class Unleash(Product):
     OLD, NEW, UNIT = "6.4.1", "6.10.1", "unleash"
+    WRITES = "features"
     SCHEMA = "select count(*) from migrations"
     # The first three migrations commit, and the fourth fails.
     OBSTACLE = (

@@ -1,7 +1,7 @@
 """A `wagtail start` project on two hosts, under gunicorn's socket and a local nginx, with shared uploads; MariaDB and HAProxy on a third."""
 
-import contextlib
 import http.client
+import itertools
 import re
 from http.cookies import SimpleCookie
 from pathlib import Path
@@ -13,6 +13,7 @@ from existing.site import PASSWORD, Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 NAME, PROJECT = "www.example.test", "/opt/mysite"
 PYTHON = f"{PROJECT}/env/bin/python"
@@ -61,7 +62,7 @@ NGINX = f"""server {{
 """
 
 
-class Editor(Users):
+class Editor(Reviser):
     """Uploads documents through the admin form. Each has its title as its content."""
 
     PAUSE, STORED = 1.0, "302 /admin/documents/"
@@ -69,7 +70,7 @@ class Editor(Users):
     def __init__(self, balancer: Host) -> None:
         super().__init__(balancer, "/admin/documents/add/")
         self.cookies = SimpleCookie()
-        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=60)) as connection:
+        with self.connect() as connection:
             connection.request("GET", "/admin/login/")
             self.answer(connection)
             status = self.submit(connection, "/admin/login/", EDITOR)
@@ -99,6 +100,31 @@ class Editor(Users):
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
         return self.submit(connection, self.path, {"title": name, "file": name})
 
+    def change(self, name: str, action: str) -> None:
+        path = f"/admin/documents/{action}/{self.read()[name]['id']}/"
+        with self.connect() as connection:
+            status = self.submit(connection, path, {"title": f"{name} {EDITED}"})
+        assert status == self.STORED, f"{path}: {status}"
+
+    def edit(self, name: str) -> None:
+        self.change(name, "edit")
+
+    def delete(self, name: str) -> None:
+        self.change(name, "delete")
+
+    def read(self) -> dict[str, Any]:
+        """From the pages of the admin's list. Uploads meanwhile can only make a row show twice."""
+        found: dict[str, Any] = {}
+        for page in itertools.count(1):
+            with self.connect() as connection:
+                connection.request("GET", f"/admin/documents/?p={page}", headers={"Cookie": f"sessionid={self.cookies['sessionid'].value}"})
+                text = connection.getresponse().read().decode()
+            rows = re.findall(rf'id="document_(\d+)_title">([0-9a-f]{{32}})( {EDITED})?', text)
+            if {name for _, name, _ in rows} <= set(found):
+                break
+            found |= {name: {"id": number, "title": name + edited} for number, name, edited in rows}
+        return found
+
 
 def documents(member: Host) -> set[str]:
     """The titles of the documents whose file the member has, with its content."""
@@ -108,6 +134,7 @@ def documents(member: Host) -> set[str]:
 
 class Wagtail(Product):
     OLD, NEW, UNIT = "6.3.5", "7.1.1", "gunicorn"
+    WRITES, KEEPS_ALL = "wagtaildocs_document", True
     SCHEMA = "select count(*) from django_migrations"
     # The last migration adds this column. MariaDB keeps what the earlier ones did.
     OBSTACLE = ("alter table wagtailusers_userprofile add keyboard_shortcuts int", "alter table wagtailusers_userprofile drop keyboard_shortcuts")
@@ -155,7 +182,7 @@ class Wagtail(Product):
         return Editor(self.balancer)
 
     def rows(self) -> list[str]:
-        return self.site.sql("select title from wagtaildocs_document")
+        return self.site.sql("select substring_index(title, ' ', 1) from wagtaildocs_document")
 
     def files(self) -> list[str]:
         return list(set.intersection(*map(documents, self.members)))

@@ -11,6 +11,7 @@ from existing.site import PASSWORD, Users
 from . import downloads, truth
 from .faults import NEVER_HEALTHY, Fault
 from .product import Product
+from .traffic import EDITED, Reviser
 
 ROOT, AUTHOR = "/var/www/wordpress", ("author", "of-the-author")
 CONFIG, UPLOADS = f"{ROOT}/wp-config.php", f"{ROOT}/wp-content/uploads"
@@ -48,7 +49,7 @@ def migration(root: str) -> list[str]:
     return ["php", "-r", f"$_GET['step'] = 'upgrade_db'; require '{root}/wp-admin/upgrade.php';"]
 
 
-class Author(Users):
+class Author(Reviser):
     """Adds files to the media library."""
 
     PAUSE = 1.0
@@ -61,10 +62,24 @@ class Author(Users):
         # An error has status 200 too.
         return self.STORED if "attachment_id" in text else f"{answer.status}: {text[:300]}"
 
+    def call(self, method: str, *arguments: Any) -> Any:
+        with xmlrpc.client.ServerProxy(f"http://{self.address}/xmlrpc.php") as server:
+            return getattr(server, method)(1, *AUTHOR, *arguments)
+
+    def edit(self, name: str) -> None:
+        assert self.call("wp.editPost", int(self.read()[name]["attachment_id"]), {"post_excerpt": EDITED})
+
+    def delete(self, name: str) -> None:
+        assert self.call("wp.deletePost", int(self.read()[name]["attachment_id"]))
+
+    def read(self) -> dict[str, Any]:
+        return {item["title"].split(".")[0]: item for item in self.call("wp.getMediaLibrary", {"number": 100_000})}
+
 
 class WordPress(Product):
     # Debian's pool keeps only the newest patch release, so `download` notes which those are.
     OLD, NEW, UNIT, RECOGNISED = "6.1", "6.8", "php8.2-fpm", False
+    WRITES, KEEPS_ALL = "wp_posts", True
     SCHEMA = "select option_value from wp_options where option_name = 'db_version'"
     PAGE = "/"
     # Only the script exits, and php-fpm stays.

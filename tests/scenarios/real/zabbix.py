@@ -14,6 +14,7 @@ from existing.site import PASSWORD, Users
 
 from . import downloads, truth
 from .product import Product
+from .traffic import EDITED, Reviser
 
 PACKAGES = ["zabbix-frontend-php", "zabbix-server-mysql"]
 APACHE = ["apache2", "libapache2-mod-php", "php-mysql", "mariadb-client"]
@@ -28,7 +29,7 @@ def call(method: str, parameters: dict[str, Any], **more: str) -> str:
     return json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters, **more})
 
 
-class Operator(Users):
+class Operator(Reviser):
     """Adds hosts, which fires triggers that the migration creates."""
 
     PAUSE = 0.5
@@ -41,6 +42,20 @@ class Operator(Users):
         # An error has status 200 too.
         return self.STORED if '"hostids"' in text else f"{answer.status}: {text[:200]}"
 
+    def result(self, method: str, parameters: Any) -> Any:
+        answer = self.api("POST", API, json.loads(call(method, parameters, auth=TOKEN)))
+        assert "result" in answer, answer
+        return answer["result"]
+
+    def edit(self, name: str) -> None:
+        self.result("host.update", {"hostid": self.read()[name]["hostid"], "description": EDITED})
+
+    def delete(self, name: str) -> None:
+        self.result("host.delete", [self.read()[name]["hostid"]])
+
+    def read(self) -> dict[str, Any]:
+        return {host["host"]: host for host in self.result("host.get", {"output": ["hostid", "host", "description"]})}
+
 
 class Mirror(SimpleHTTPRequestHandler):
     def log_message(self, *_: Any) -> None:
@@ -49,6 +64,7 @@ class Mirror(SimpleHTTPRequestHandler):
 
 class Zabbix(Product):
     OLD, NEW, UNIT = "6.0.14+dfsg-1+b1", "7.0.9+dfsg-1-bpo12+1", "zabbix-server"
+    WRITES = "hosts"
     SCHEMA = "select mandatory from dbversion"
     # A table that 6.4 adds, after some hundred other patches.
     OBSTACLE = ("create table user_scim_group (obstacle int primary key)", "drop table user_scim_group")
