@@ -136,9 +136,8 @@ where
     }
 
     /// Adds the outputs that do not depend on how a step was verified.
-    async fn completed(&self, work: &Work, mut done: Done) -> Answer<Done> {
-        done.outputs.extend(self.recorded(work).await?);
-        self.with_position(work, done).await
+    async fn completed(&self, work: &Work, done: Done) -> Answer<Done> {
+        self.with_position(work, self.with_recorded(work, done).await?).await
     }
 
     /// Passes on the `answer` of a step. A session is kept in the application's database only where the next step is ours too: the

@@ -1,31 +1,29 @@
-//! A rollback that keeps later writes: the record at the unlock, the preview, and what the restore does before its swap.
+//! A rollback that keeps later writes: the preview, and what the restore does before its swap.
 //!
 //! The preview and the restore do the same in the same restored database. A preview takes its changes back, so the restore finds that
 //! database ready, and users wait only while the changes are found and applied.
 
-use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Restoring, RowChange};
+use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Restoring};
 use crate::{
     Answer, DatabaseCode, PREVIEW_KEPT, Refusal,
-    adapter::left::schema_query,
     backup::{manifest::BackupVerification, set::BackupSet},
     carry::{
         Catalog, Positions, Preview, Source, Store, Writer,
         apply::Application,
         changes::{Changes, Written},
-        record::{self, Record},
+        record::Record,
     },
-    lockout::{captured::is_locked_out, sessions::Sessions as _},
+    lockout::sessions::Sessions as _,
     shared::{blocking, fingerprint, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{
     carry::{CarryReport, Consent},
-    plan::{Action, StepValue},
+    plan::StepValue,
     rollout::{files::GOES_BACK, limits::TEXT_MAX},
 };
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 /// The `act` of the audit row that a rollback's restore writes before it changes the live database. From then on the live database
 /// may be the restored one, so a repeated step does not compare it again.
@@ -106,81 +104,11 @@ impl<E: Dialect> LoginAdapter<E>
 where
     Self: Copies,
 {
-    fn carries(&self) -> Answer<&dyn Carrier<Found<Self>>> {
+    pub(super) fn carries(&self) -> Answer<&dyn Carrier<Found<Self>>> {
         self.carrier().ok_or_else(|| DatabaseCode::Unsupported.refuse("this engine cannot keep later writes"))
     }
 
-    /// Before a backup is taken into `directory`. A failure costs only the ability to keep later writes.
-    pub(super) async fn note_tables(&self, work: &Work, found: &Found<Self>, directory: &Path) {
-        if work.inputs.contains_key(&StepValue::Record.of(&self.name)) {
-            let noted = async {
-                record::note_backup(
-                    &Store::of(directory),
-                    &self.carries()?.read_tables(found, &self.spec.name).await?,
-                )
-            };
-            self.or_warn(noted.await, "cannot list the tables, so a rollback will not keep later writes");
-        }
-    }
-
-    /// Where the unlock `work` keeps its record, if it is to take one.
-    fn record_store(&self, work: &Work) -> Option<Store> {
-        let input = |value: StepValue| work.inputs.get(&value.of(&self.name));
-        let set = input(StepValue::BackupSet).map(Path::new).filter(|set| set.is_dir())?;
-        (matches!(work.action, Action::Unlock(_))
-            && input(StepValue::Record).is_some()
-            && input(StepValue::Recorded).is_none())
-        .then(|| Store::of(set))
-    }
-
-    /// Before the unlock. A repeated step keeps the first record, because users may have written since.
-    pub(super) async fn record_tables(&self, work: &Work) {
-        let Some(store) = self.record_store(work) else { return };
-        let recorded = async {
-            let found = self.find().await?;
-            let rows = found.fencing_rows().await?;
-            if !is_locked_out(work, &rows) || self.recorded(work).await?.is_some() {
-                return Ok(());
-            }
-            rows.may_open(&work.cluster, work.token)?;
-            let first_start = work.inputs.get(&StepValue::StayLogin.of(&self.name)).map(String::as_str);
-            let mut live = self.carries()?.read_tables(&found, &self.spec.name).await?;
-            // The server may not have counted yet what a session that is still there has written.
-            for table in live.catalog.tables.values_mut().filter(|_| first_start.is_some()) {
-                table.shape.mark = None;
-            }
-            let mut record = Record::take(&store, &mut live).await?;
-            drop(live);
-            record.attempt = rows.grants.iter().map(|row| row.token).max();
-            record.unmodified = first_start.is_none() && self.is_as_backed_up(work, &found).await?;
-            record.schema_query = schema_query(&self.name, work).cloned().unwrap_or_default();
-            record.schema = self.schema_now(&found, &record).await?;
-            // Somebody may have unlocked it by hand, and another database's unlock may have enabled a login that both share.
-            let migrated =
-                work.inputs.get(&StepValue::MigratedMark.of(&self.name)).map_or("", String::as_str);
-            if !self.sorted(&found, first_start).await?.disable.is_empty()
-                && self.change_since(&found, migrated).await? != RowChange::Rows(0)
-            {
-                return Err(DatabaseCode::LockoutLeaks.refuse("clients may have written since the migration"));
-            }
-            record.store(&store)
-        };
-        self.or_warn(
-            Box::pin(recorded).await,
-            "cannot record the migration, so a rollback will not keep later writes",
-        );
-    }
-
-    /// The unlock's output, if it has taken a record of the last migration attempt.
-    pub(super) async fn recorded(&self, work: &Work) -> Answer<Option<(String, String)>> {
-        let Some(Ok(Some((record, digest)))) = self.record_store(work).as_ref().map(Record::stored) else {
-            return Ok(None);
-        };
-        let attempt = self.find().await?.fencing_rows().await?.grants.iter().map(|row| row.token).max();
-        Ok((record.attempt == attempt).then(|| (StepValue::Recorded.of(&self.name), digest)))
-    }
-
-    async fn schema_now(&self, found: &Found<Self>, record: &Record) -> Answer<String> {
+    pub(super) async fn schema_now(&self, found: &Found<Self>, record: &Record) -> Answer<String> {
         self.value(found, fingerprint::or_default(self.spec.engine, &record.schema_query)).await
     }
 

@@ -80,6 +80,9 @@ pub trait Writes: Watches {
         proof: &BackupVerification,
     ) -> Answer<(String, String, String)>;
 
+    /// What shows, without comparing rows with the backup, that nothing was written since `held` was noted.
+    async fn unwritten_since(&self, found: &Self::Found, held: &str) -> Answer<Option<&'static str>>;
+
     /// Whether anything was written since the database held what its set holds; `held` was noted then, if anything was.
     async fn written(&self, work: &Work, found: &Self::Found, held: Option<&str>) -> Answer<Written>;
 }

@@ -63,14 +63,17 @@ impl<E: Engine> Writes for LoginAdapter<E> {
         Ok((content, proof.content.clone(), whole))
     }
 
+    async fn unwritten_since(&self, found: &ConnectedServer<E>, held: &str) -> Answer<Option<&'static str>> {
+        let Some((_, before)) = held.split_once('/') else { return Ok(None) };
+        let change = self.compare_reading(found, CounterScope::Everything, before).await?;
+        Ok((change == RowChange::Rows(0)).then_some("by the server's statistics nothing was written"))
+    }
+
     async fn written(&self, work: &Work, found: &ConnectedServer<E>, held: Option<&str>) -> Answer<Written> {
+        if let Some(why) = self.unwritten_since(found, held.unwrap_or_default()).await? {
+            return Ok(Written::Nothing(why));
+        }
         let content = match held.and_then(|text| text.split_once('/')) {
-            Some((_, before))
-                if self.compare_reading(found, CounterScope::Everything, before).await?
-                    == RowChange::Rows(0) =>
-            {
-                return Ok(Written::Nothing("by the server's statistics nothing was written"));
-            }
             Some((content, _)) => content.to_owned(),
             // The migration was never admitted, or was admitted by an earlier build.
             None if self.is_as_backed_up(work, found).await? => return Ok(Written::Nothing(SINCE_BACKUP)),

@@ -24,13 +24,13 @@ pub(super) async fn none(live: &PostgresSession) -> Answer<()> {
 }
 
 impl PostgresSession {
-    /// The rows of a query with `N` columns and no NULL.
+    /// The rows of a query with `N` columns; a null is an empty text.
     pub(super) async fn texts<const N: usize>(&self, query: &str) -> Answer<Vec<[String; N]>> {
         let rows = self
             .rows(query, &[])
             .await?
             .into_iter()
-            .map(|row| Vec::from_iter(row.into_iter().flatten()).try_into());
+            .map(|row| Vec::from_iter(row.into_iter().map(Option::unwrap_or_default)).try_into());
         rows.map(|row| {
             row.map_err(|_| DatabaseCode::QueryShape.refuse("the catalog has an unexpected format"))
         })

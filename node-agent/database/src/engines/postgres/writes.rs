@@ -235,6 +235,11 @@ impl Writes for Postgres {
         Ok((within, proven.clone(), whole))
     }
 
+    async fn unwritten_since(&self, found: &ConnectedServers, held: &str) -> Answer<Option<&'static str>> {
+        let now = Held::read(found, &self.inspector(found).await?, String::new()).await?;
+        Ok(Held::parse(held).and_then(|held| held.unwritten(&now)))
+    }
+
     async fn written(&self, work: &Work, found: &ConnectedServers, held: Option<&str>) -> Answer<Written> {
         let held = match held.and_then(Held::parse) {
             Some(held) => held,
