@@ -257,6 +257,7 @@ impl Inside {
             wall: None,
             responses: [].into(),
             rollback_look: None,
+            after_completion: None,
             balancer_lost: false,
             health: lockkeeper_coordinator::peers::sight::health(&view.state, &self.sightings.view(now)),
         });

@@ -94,6 +94,7 @@ impl Node {
             wall: None,
             responses: [].into(),
             rollback_look: None,
+            after_completion: None,
             balancer_lost: false,
             health: None,
         }

@@ -139,6 +139,7 @@ impl Log {
             wall: None,
             responses: [].into(),
             rollback_look: None,
+            after_completion: None,
             balancer_lost: false,
             health: None,
         };

@@ -4,6 +4,7 @@
 //! that choice is committed. This module knows nothing about how a rollout goes.
 
 mod adopt;
+mod after_completion;
 mod ahead;
 pub(crate) mod auto;
 mod build;

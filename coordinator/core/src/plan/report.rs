@@ -322,6 +322,12 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         let outage = plan.policy.longest_outage.map(|limit| format!(", or the outage exceeds {limit}"));
         all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
     }
+    all.extend(plan.rolls_back_within().map(|within| {
+        let minutes = within.0 / 60_000;
+        format!(
+            "all members give errors within {minutes} min after completion (policy.watch, if shorter): roll back automatically, unless that could lose a write"
+        )
+    }));
     if plan.strategy.migrates() && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
         let copied = plan.targets.databases.iter().filter(|(_, spec)| spec.backup_method.is_on_server());
         all.extend(copied.map(|(name, _)| {

@@ -16,6 +16,7 @@ pub mod gate;
 mod health;
 mod machines;
 mod needs;
+pub mod neighbours;
 mod old_code;
 pub mod questions;
 pub mod rollback;

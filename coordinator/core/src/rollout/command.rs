@@ -282,6 +282,12 @@ pub enum Command {
         /// The backup's directory.
         backup: String,
     },
+    /// The leader rolls a completed upgrade back, as the approved plan says.
+    AutoReopen {
+        rollout: RolloutId,
+        /// The errors that users get.
+        text: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

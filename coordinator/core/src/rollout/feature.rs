@@ -53,6 +53,7 @@ impl Command {
                 4
             }
             Command::AcceptSchema { .. } => crate::rollout::accepted::ACCEPT_FEATURE,
+            Command::AutoReopen { .. } => super::after_completion::REOPEN_FEATURE,
             Command::Removed { .. } => super::left::LEFT_FEATURE,
             Command::Dumped { .. } => super::backup_jobs::DUMPED_FEATURE,
             Command::ExcludeBalancer { .. } => 4,

@@ -63,6 +63,7 @@ pub enum CommandKind {
     Removed,
     AutoContinue,
     Dumped,
+    AutoReopen,
 }
 
 impl Command {
@@ -103,6 +104,7 @@ impl Command {
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
             Command::AutoContinue { .. } => CommandKind::AutoContinue,
             Command::AutoRollback { .. } => CommandKind::AutoRollback,
+            Command::AutoReopen { .. } => CommandKind::AutoReopen,
             Command::Removed { .. } => CommandKind::Removed,
             Command::Dumped { .. } => CommandKind::Dumped,
             Command::AcceptSchema { .. } => CommandKind::AcceptSchema,

@@ -6,6 +6,7 @@
 pub mod absent;
 pub mod accepted;
 pub mod advice;
+pub mod after_completion;
 pub mod amend;
 pub mod apply;
 mod aside;

@@ -67,6 +67,9 @@ pub struct Facts {
     /// Whether an agent reports that a balancer no longer obeys, so that a drained member may get requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub balancer_lost: bool,
+    /// What the leader makes of errors after a completed upgrade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_completion: Option<super::after_completion::Verdict>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +114,9 @@ pub fn note_assigned(assigned: &mut BTreeMap<(StepId, Attempt), BootTime>, state
 
 /// Everything the leader should propose, in order. Proposing it twice, or late, is harmless.
 pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
-    let Some(rollout) = &state.rollout else { return Vec::new() };
+    let Some(rollout) = &state.rollout else {
+        return Vec::from_iter(super::after_completion::next(state, facts));
+    };
     if let Some(halt) = lost(rollout, facts) {
         return vec![halt];
     }

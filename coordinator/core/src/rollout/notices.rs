@@ -3,6 +3,7 @@
 
 use super::{
     advice::manual,
+    after_completion::Verdict,
     limits,
     next::Facts,
     rules::Wait,
@@ -314,12 +315,14 @@ fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
 
 fn errors_since(state: &State, facts: &Facts, now: LogTime) -> Option<Notice> {
     let (rollout, analysis) = super::responses::risen_since(state, &facts.responses, now)?;
+    let text = match &facts.after_completion {
+        Some(Verdict::Pending | Verdict::RollBack(_)) => return None,
+        Some(Verdict::Declined(reason)) => format!("{}; no automatic rollback: {reason}", analysis.text()),
+        None => analysis.text(),
+    };
     let remedy = manual("read the application's log; to return to the previous release: lockkeeper rollback");
-    let why = Why::new(
-        format!("rollout {}", rollout.id),
-        now,
-        Wait::for_person(analysis.word(), analysis.text(), [remedy]),
-    );
+    let why =
+        Why::new(format!("rollout {}", rollout.id), now, Wait::for_person(analysis.word(), text, [remedy]));
     let mark = if analysis.word() == Word::ErrorsRose { "after-errors" } else { "after-refusals" };
     Some(notice(rollout, NoticeKind::Halt, mark, &why))
 }

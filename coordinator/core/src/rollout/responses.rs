@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// With fewer responses a share of errors means nothing.
-const ENOUGH: u64 = 20;
+pub(super) const ENOUGH: u64 = 20;
 
 /// Fewer errors are never a rise.
-const ERRORS_MIN: u64 = 5;
+pub(super) const ERRORS_MIN: u64 = 5;
 
 /// The share of errors that is assumed before the upgrade if there was too little traffic to measure it.
 const ASSUMED: f64 = 0.2;
@@ -216,6 +216,19 @@ pub fn analyse(rollout: &Rollout, counts: &Counts, now: LogTime) -> Option<Analy
     Some(risen.unwrap_or_else(|| analysis(None, servers.iter().filter_map(|(at, _)| after(at)).sum())))
 }
 
+/// The responses of each admitted member since then, at all balancers; none if some are not counted.
+pub(super) fn by_member(rollout: &Rollout, counts: &Counts) -> Option<BTreeMap<MemberName, Responses>> {
+    let mut all = BTreeMap::<_, Responses>::new();
+    for step in rollout.plan.steps.iter().filter(|step| rollout.is_done(step.id) && !step.ends_stay) {
+        let Action::Admit(at) = &step.action else { continue };
+        if !rollout.excluded.has(&at.member) {
+            let sum = all.entry(at.member.clone()).or_default();
+            *sum = [*sum, *counts.get(&name(rollout, at))?].into_iter().sum();
+        }
+    }
+    (!all.is_empty()).then_some(all)
+}
+
 /// Since the last one. A leader whose clock is behind that of the log does not wait for it.
 fn since_admission(rollout: &Rollout, now: LogTime) -> Millis {
     let admissions =
@@ -284,7 +297,7 @@ pub(super) fn good_answers(rollout: &Rollout, live: Option<&Counts>) -> Option<u
     admitted.map(good).sum()
 }
 
-fn before(rollout: &Rollout) -> Responses {
+pub(super) fn before(rollout: &Rollout) -> Responses {
     let mut whole_sites = BTreeSet::new();
     let drains = rollout.plan.steps.iter().filter(|step| !step.ends_stay).filter_map(|step| {
         let Action::Drain(at) = &step.action else { return None };

@@ -6,6 +6,7 @@ mod access;
 mod accounts;
 mod adopt;
 mod advice;
+mod after_completion;
 mod alfresco;
 mod amend;
 mod assembly;

@@ -59,6 +59,7 @@ fn every_command_of_release_0_1_0_reads_back_and_is_still_written_so() {
         CommandKind::ExcludeInstance,
         CommandKind::DatabaseObserved,
         CommandKind::AutoRollback,
+        CommandKind::AutoReopen,
         CommandKind::AcceptSchema,
         CommandKind::Removed,
         CommandKind::AutoContinue,

@@ -60,7 +60,7 @@ fn cancel(rollout: &mut Rollout, at: &At<'_>) {
     }
 }
 
-fn turn(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
+pub(super) fn turn(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
     let (by, reason, since) = (BY_POLICY.to_owned(), cause.code().to_owned(), at.time);
     rollout.note(at, None, EventKind::RollbackBegun { code: reason.clone() });
     cancel(rollout, at);

@@ -70,6 +70,8 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         // Plans rest on what agents can do, so the floor stands still while one is carried out.
         (C::RaiseFloor, None) => Possible,
         (C::RaiseFloor, Some(_)) => NeedsNone,
+        (C::AutoReopen, None) => Possible,
+        (C::AutoReopen, Some(_)) => NeedsNone,
         // A second `apply` is looked at further: the same plan attaches, another is told which one runs.
         (C::Apply | C::Rollback, _) => Possible,
         (_, None) => NeedsRollout,

@@ -3,6 +3,7 @@
 //! Everything safety rests on is checked here again, whatever the leader believed when it proposed.
 
 mod accept;
+mod after_completion;
 mod amend;
 mod approvals;
 mod assign;
@@ -165,6 +166,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
             automatic::auto_rollback(state, at, *rollout, obstacle.as_deref())?
         }
         Command::AutoContinue { rollout, recourse } => recourse::take(state, at, *rollout, recourse)?,
+        Command::AutoReopen { rollout, text } => after_completion::auto_reopen(state, at, *rollout, text)?,
         Command::SetExecutor { rollout, target, member } => {
             assign::set_executor(state, at, *rollout, target, member)?;
         }

@@ -2,7 +2,7 @@
 
 use super::{At, active, approvals::check_approvals, control, restore};
 use crate::{
-    identity::Right,
+    identity::{Actor, Right},
     ids::RolloutId,
     plan::{ActionKind, Direction},
     rollout::{
@@ -27,7 +27,7 @@ pub(super) fn rollback(
     // A refusal half-way must leave nothing changed.
     let mut next = state.clone();
     if next.rollout.as_ref().is_none_or(|active| active.id != id) {
-        reopen(&mut next, at, id)?;
+        reopen(&mut next, at, id, Some(at.actor(Right::Operate)?))?;
     }
     let rollout = active(&mut next)?;
     match rollout.rollback_method() {
@@ -51,17 +51,25 @@ pub(super) fn rollback(
     Ok(())
 }
 
-fn reopen(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<(), Rejection> {
+/// Without `by` the plan's policy does it, which was approved with the plan.
+pub(super) fn reopen(
+    state: &mut State,
+    at: &At<'_>,
+    id: RolloutId,
+    by: Option<&Actor>,
+) -> Result<(), Rejection> {
     let from = state.history.iter().find(|past| past.id == id).map(|past| &past.plan.from);
     let mut rollout = candidate(state, from)?.clone();
     let Some(Stop::Ended { at: ended }) = rollout.stop.take().filter(|_| rollout.id == id) else {
         return Err(Rejection::NoRollback(Cause::Superseded { rollout: rollout.id }));
     };
-    let (by, (subject, policy)) = (at.actor(Right::Operate)?, approval_subject(state, &rollout));
-    rollout.approvals.extend(check_approvals(state, &subject, &policy, by)?);
+    let (subject, policy) = approval_subject(state, &rollout);
+    if let Some(by) = by {
+        rollout.approvals.extend(check_approvals(state, &subject, &policy, by)?);
+    }
     rollout.rollback = Some(RollbackRecord { ended_before: Some(ended), loss_accepted: false });
     rollout.generation = state.group.as_ref().map_or(rollout.generation, |group| group.generation);
-    rollout.note(at, None, EventKind::Reopened { by: by.name.clone() });
+    rollout.note(at, None, EventKind::Reopened { by: by.map_or(text::BY_POLICY, |by| &by.name).to_owned() });
     super::replication::reopen(state, &mut rollout);
     state.approvals.remove(&subject);
     state.history.retain(|past| past.id != id);

@@ -281,6 +281,7 @@ impl Group {
             wall: Some(LogTime(self.clock)),
             responses: self.responses.clone(),
             rollback_look: self.rollback_look.clone(),
+            after_completion: None,
             balancer_lost: false,
             health: self.health.clone(),
         }

@@ -161,6 +161,12 @@ impl Oracle {
                 );
                 self.restoring = false;
             }
+            Command::AutoReopen { .. } => {
+                assert!(!rollout.plan.policy.on_failure.is_halt(), "no_silent_way_back: no such policy");
+                self.stayed = self.stayed_last.take();
+                self.restoring = rollout.plan.strategy.stops_all_members();
+                self.aborted = !self.restoring;
+            }
             // Of the active rollout, or of a completed one.
             Command::Rollback { accept_loss, .. }
                 if (self.no_return || before.rollout.is_none()) && self.running.is_empty() =>

@@ -103,6 +103,7 @@ const fn kind(kind: CommandKind) -> &'static str {
         CommandKind::ExcludeInstance => "exclude-instance",
         CommandKind::DatabaseObserved => "database-observed",
         CommandKind::AutoRollback => "auto-rollback",
+        CommandKind::AutoReopen => "auto-reopen",
         CommandKind::AcceptSchema => "accept-schema",
         CommandKind::Removed => "removed",
         CommandKind::AutoContinue => "auto-continue",
@@ -153,7 +154,9 @@ fn about(command: &Command) -> String {
             Recourse::Exclude(member) => format!("rollout {rollout}, without {member}"),
             Recourse::Reinstate => format!("rollout {rollout}, back in service"),
         },
-        Command::AutoRollback { rollout, .. } => format!("rollout {rollout}"),
+        Command::AutoRollback { rollout, .. } | Command::AutoReopen { rollout, .. } => {
+            format!("rollout {rollout}")
+        }
         Command::Apply { plan, .. } | Command::Submit { plan } => {
             format!("plan {}: {} {} -> {}", plan.hash, plan.cluster, plan.from, plan.to)
         }
@@ -319,6 +322,7 @@ fn why(command: &Command) -> String {
         | Command::Retry { .. }
         | Command::Regrant { .. }
         | Command::AutoRollback { .. }
+        | Command::AutoReopen { .. }
         | Command::AutoContinue { .. }
         | Command::Finish { .. }
         | Command::Notified(_)

@@ -242,6 +242,7 @@ enum CommandV1 {
         member: String,
         backup: String,
     },
+    AutoReopen(u64, String),
 }
 
 #[derive(Serialize, Deserialize)]

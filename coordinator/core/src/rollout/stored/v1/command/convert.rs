@@ -46,6 +46,7 @@ impl CommandV1 {
                     Recourse::Reinstate => RecourseV1::Reinstate,
                 },
             },
+            Command::AutoReopen { rollout, text } => CommandV1::AutoReopen(rollout.0, text),
             Command::AutoRollback { rollout, obstacle } => {
                 CommandV1::AutoRollback { rollout: rollout.0, obstacle }
             }
@@ -203,6 +204,7 @@ impl CommandV1 {
                     RecourseV1::Reinstate => Recourse::Reinstate,
                 },
             },
+            CommandV1::AutoReopen(rollout, text) => Command::AutoReopen { rollout: RolloutId(rollout), text },
             CommandV1::AutoRollback { rollout, obstacle } => {
                 Command::AutoRollback { rollout: RolloutId(rollout), obstacle }
             }
