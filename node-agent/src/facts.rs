@@ -13,7 +13,7 @@ use lockkeeper_core::{
     plan::{SharedTarget, Step, Target},
     preflight::drift,
     profile::{Profile, ProfileCatalog},
-    rollout::{State, StepPhase, health, responses},
+    rollout::{State, StepPhase, after_completion, health, responses},
     time::{BootTime, LogTime, Millis},
 };
 use lockkeeper_proto::port::{Group, HostReport, Observer, View};
@@ -143,6 +143,10 @@ pub async fn keep(
             observer.observe(&FactsQuery { responses, ..FactsQuery::default() }).await.responses
         };
         whole = Some((seen, at, facts.clone()));
+        // The leader decides by these counts whether a completed upgrade goes back.
+        let often = often
+            || (facts.responses.values().any(|counted| counted.errors > 0)
+                && after_completion::subject(&view.state, LogTime(clock.wall_ms())).is_some());
         facts.drift = facts.drift.map(|drift| drift.aged(began.since(at)));
         let pause = match () {
             () if monitor.is_settling() => SETTLE_EVERY,

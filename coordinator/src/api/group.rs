@@ -297,6 +297,7 @@ fn check_speaker(
         | Command::Finish { .. }
         | Command::Regrant { .. }
         | Command::AutoRollback { .. }
+        | Command::AutoReopen { .. }
         | Command::AutoContinue { .. }
         | Command::Notified(_)
         // Applied offline, never proposed.

@@ -75,6 +75,7 @@ impl Api {
             wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
             responses: crate::peers::sight::responses(state, sightings),
             rollback_look: None,
+            after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, sightings),
             health: crate::peers::sight::health(state, sightings),
         })

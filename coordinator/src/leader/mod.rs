@@ -101,6 +101,7 @@ impl Leader {
         let mut facts = self.facts(reign, &view.state, &leadership.voter_names());
         facts.last_look = last_looks.before(&view.state, &facts);
         facts.rollback_look = last_looks.before_rollback(&view.state, &facts);
+        facts.after_completion = last_looks.after_completion(&view.state, &facts);
         shown.send_replace(Some(facts.clone()));
         let now = facts.now;
         reign.refused.retain(|(_, at)| now.since(*at) < limits::REPEAT_AFTER);
@@ -160,6 +161,7 @@ impl Leader {
             wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
             responses: crate::peers::sight::responses(state, &seen),
             rollback_look: None,
+            after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, &seen),
             health: crate::peers::sight::health(state, &seen),
         }

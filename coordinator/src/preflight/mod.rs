@@ -1,5 +1,6 @@
 //! Runs the preflight checks. What is asked, and what the answers mean, is decided in [`lockkeeper_core::preflight`].
 
+mod after_completion;
 mod ask;
 pub mod recheck;
 mod rollback_look;

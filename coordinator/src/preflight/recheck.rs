@@ -2,7 +2,7 @@
 //!
 //! Decides nothing: the core holds the first step that users notice back until this look has ended well.
 
-use super::{Preflight, rollback_look::RollbackLook};
+use super::{Preflight, after_completion::AfterCompletion, rollback_look::RollbackLook};
 use crate::{
     api::{Api, plans::observed_by},
     limits,
@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, pending};
 use lockkeeper_core::{
     ids::RolloutId,
     plan::Plan,
-    rollout::{Facts, LastLook, State, puts_users_out},
+    rollout::{Facts, LastLook, State, after_completion::Verdict, puts_users_out},
     time::{BootTime, Millis},
 };
 use std::sync::Arc;
@@ -31,6 +31,7 @@ pub struct LastLooks {
     asked: Option<BoxFuture<'static, LookResult>>,
     seen: Option<LookResult>,
     rollback: RollbackLook,
+    completed: AfterCompletion,
 }
 
 impl LastLooks {
@@ -41,6 +42,11 @@ impl LastLooks {
     /// What the hosts say about an automatic rollback. Asks them where that is due.
     pub fn before_rollback(&mut self, state: &State, facts: &Facts) -> Option<LastLook> {
         self.rollback.state(self.api.as_ref()?, state, facts)
+    }
+
+    /// What follows from errors after a completed upgrade. Asks the hosts where that is due.
+    pub fn after_completion(&mut self, state: &State, facts: &Facts) -> Option<Verdict> {
+        self.completed.verdict(self.api.as_ref()?, state, facts)
     }
 
     /// How the look before the next step stands; none if it needs none. Begins one where it is due.
@@ -77,6 +83,7 @@ impl LastLooks {
             biased;
             seen = asked => (self.seen, self.asked) = (Some(seen), None),
             () = self.rollback.ended() => {}
+            () = self.completed.ended() => {}
         }
     }
 }

@@ -61,7 +61,7 @@ fn due<'a>(state: &'a State, facts: &Facts) -> Option<(&'a Rollout, Halt)> {
     Some((rollout, (rollout.id, since)))
 }
 
-async fn ask(api: Api, state: State, rollout: Rollout, unused: bool) -> Option<String> {
+pub(super) async fn ask(api: Api, state: State, rollout: Rollout, unused: bool) -> Option<String> {
     let (began, is_single) = (api.clock.boot(), rollout.plan.policy.sole_agents().next().is_some());
     loop {
         let preview = match api.preview(&state, &rollout).await {
