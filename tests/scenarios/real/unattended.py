@@ -113,7 +113,9 @@ class Unattended(Course):
             findings = json.loads(self.product.balancer.run("lockkeeper doctor --json || true"))["findings"]
             assert "errors-rose" in [finding["code"] for finding in findings], findings
 
-        with Traffic(self.product.balancer.address, traffic.steady(0.1, [traffic.write(self.users)])) as sent:
+        # A fifth of the requests fail. From a quarter on, the upgrade would be rolled back.
+        kinds = [traffic.write(self.users), *[traffic.page(self.product.PAGE)] * 4]
+        with Traffic(self.product.balancer.address, traffic.steady(0.2, kinds)) as sent:
             eventually(reported)
         self.site.sql(f"alter table {table} drop constraint refusal")
         return f"reported after {len(sent.failures())} errors"
