@@ -1,13 +1,14 @@
-"""A large database with only what `discover` writes: a failed upgrade and a good one, at 20 writes a second."""
+"""A large database with only what `discover` writes: a failed upgrade, a good one and its rollback, at 20 writes a second."""
 
 import json
 import os
+import time
 from typing import Any
 
 from real import traffic
 
 from . import packaging
-from .site import Site, Users, serve
+from .site import ROLLBACK, Site, Users, serve
 
 MEGABYTES = int(os.environ.get("LOCKKEEPER_TEST_MEGABYTES", "2000"))
 PATIENCE = 60
@@ -21,6 +22,9 @@ CONTENT = {
 }
 # After the trial, so that only the real migration fails. By then it has changed the schema.
 FAIL = "alter table schema_migrations add constraint planted check (version < 3)"
+# 10,000 rows, spread over the table.
+CHANGES = f"""update archive set body = concat('edited ', id) where id % {MEGABYTES // 8} = 1 and id <= {MEGABYTES // 8 * 8000};
+    insert into archive select id + {MEGABYTES * 1000}, body from archive where id <= 1000; delete from archive where id % {MEGABYTES} = 0"""
 
 
 def fill(engine: str, megabytes: int) -> str:
@@ -66,3 +70,19 @@ def sized(engine: str, site: Site) -> None:
     site.sql("alter table schema_migrations drop constraint planted")
     upgrade(0)
     serve(members, "3.0")
+
+    site.sql(CHANGES)
+    content, before = site.sql(CONTENT[engine]), json.loads(site.type("lockkeeper status --json"))["rollout"]["steps"]
+    with traffic.Traffic(db.address, traffic.steady(0.05, [traffic.write(Users(db))])) as sent:
+        sent.wait_for_writes()
+        began = time.monotonic()
+        site.type(ROLLBACK)
+        print(f"the rollback's command took {time.monotonic() - began:.1f} s; the longest request waited {sent.longest_wait():.1f} s")
+        sent.wait_for_writes()
+    steps = [step for step in json.loads(site.type("lockkeeper status --json"))["rollout"]["steps"] if step not in before]
+    print("in ms:", [(step["action"], step["ended"] - step["began"]) for step in steps if step["began"] and step["ended"]])
+    print("agents' peak memory:", [host.run("grep VmHWM /proc/$(systemctl show -P MainPID lockkeeper)/status") for host in [*members, db]])
+    assert not sent.failures(PATIENCE)
+    assert {request.name for request in sent.acknowledged()} <= set(site.sql("select name from notes"))
+    assert site.sql(CONTENT[engine]) == content
+    serve(members, "1.0")

@@ -168,10 +168,14 @@ impl Merge {
         }
     }
 
-    /// These rows are equal in all shared columns, so only their number can change.
+    /// Unless their hashes collide, these rows are equal in all shared columns, so only their number can change.
     fn without_key(&self, rows: &Versions<'_>) -> Result<Vec<Outcome>, Reason> {
         let (backup, migrated, live) = (rows.backup.len(), rows.migrated.len(), rows.live.len());
-        if live < migrated && backup == migrated {
+        let all =
+            || rows.backup.iter().chain(&rows.migrated).chain(&rows.live).map(|row| &row[..self.shared]);
+        if all().any(|row| Some(row) != all().next()) {
+            Err(Reason::Conflict)
+        } else if live < migrated && backup == migrated {
             Ok((0..live).map(Outcome::Backup).collect())
         } else if live < migrated {
             Err(Reason::Conflict)

@@ -35,6 +35,9 @@ const ALTERED: &str = "restore-altered";
 /// Where the live database's sequences stood at each attempt of the restore.
 const POSITIONS: &str = "positions.json";
 
+/// Whether the preview's database was restored from the server's copy, and not from a dump.
+const FROM_COPY: &str = "from-copy.json";
+
 /// What an engine needs to keep later writes. `F` is how it finds its database.
 #[async_trait]
 pub trait Carrier<F>: Send + Sync {
@@ -162,7 +165,9 @@ where
                 Some(name) => {
                     let mut backup = carrier.read_tables(found, name).await?;
                     return Ok((
-                        written.changes(&store, &mut backup, &mut live).await?,
+                        written
+                            .changes(&store, (&mut backup, store.get(FROM_COPY)? == Some(true)), &mut live)
+                            .await?,
                         Some(backup.catalog),
                     ));
                 }
@@ -189,10 +194,11 @@ where
         let name = carrier.preview_name(found, set);
         store.set_preview(Some(Preview::Unfinished))?;
         with_dump(set, |set| {
-            let name = &name;
+            let (name, store) = (&name, &store);
             async move {
                 carrier.drop_preview(found, name).await?;
                 let proof = set.proven_in(set.manifest.rollout)?;
+                store.put(FROM_COPY, &set.manifest.copy().is_some())?;
                 let checked = set.clone();
                 blocking(move || checked.verify()).await?;
                 carrier.restore_preview(found, &set, proof).await

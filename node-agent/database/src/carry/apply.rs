@@ -90,7 +90,7 @@ impl Target<'_> {
         let (sql, key) = (catalog.sql, Vec::from_iter(self.old.key.iter().map(|column| &column.name)));
         if self.changed.pairing.key.is_empty() {
             let list = Vec::from_iter(changes.iter().map(|change| change.key.to_string())).join(",");
-            return sql.is_among(&sql.hash(&Vec::from_iter(&self.old.key)), &list);
+            return sql.is_among(&sql.key_hash(&Vec::from_iter(&self.old.key)), &list);
         }
         let rows = changes.iter().filter_map(|change| change.before.first().or(change.after.first()));
         let keys = rows.filter_map(|row| self.values(row, &key)).map(tuple);

@@ -14,11 +14,11 @@ use lockkeeper_core::carry::{
     merge::{Decision, Hashes, Merge, Outcome, Versions},
     pairing::Pairing,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::collections::BTreeSet;
 
 /// Rows from which it is seen whether the migration has converted a column.
-const SAMPLE: usize = 2000;
+const SAMPLE: u64 = 2000;
 
 /// The rows of the table that is being compared.
 const OF_BACKUP: &str = "backup.jsonl";
@@ -86,7 +86,7 @@ impl<'r> Written<'r> {
             }
             match &table.rows {
                 Some(digest) if is_same && !(is_unwritten && is_locked) => {
-                    let now = live.sums(&compared(pairing, live)?).await?;
+                    let now = live.sums(&compared(pairing, live)?, false).await?;
                     let (store, digest) = (store.clone(), digest.clone());
                     let buckets =
                         differing(now, &blocking(move || recorded_sums(&store, at, &digest)).await?);
@@ -114,15 +114,23 @@ impl<'r> Written<'r> {
         self.tables.is_empty()
     }
 
-    /// Decides on every changed row.
-    pub async fn changes(self, store: &Store, backup: &mut Source, live: &mut Source) -> Answer<Changes> {
+    /// Decides on every changed row. `is_copy`: the backup was restored from the server's own copy.
+    pub async fn changes(
+        self,
+        store: &Store,
+        (backup, is_copy): (&mut Source, bool),
+        live: &mut Source,
+    ) -> Answer<Changes> {
         let mut changes = Changes::none(self.report);
         for (at, buckets) in self.tables {
             let pairing = &self.record.tables[at].pairing;
             let (old, new) = (in_backup(pairing, &backup.catalog)?, compared(pairing, live)?);
             let buckets = match &old {
                 Some(old) if pairing.is_as_backed_up => {
-                    let (before, now) = futures::try_join!(backup.sums(old), live.sums(&new))?;
+                    let (before, now) = futures::try_join!(
+                        backup.stored_sums(old, is_copy, store),
+                        live.sums(&new, is_copy)
+                    )?;
                     differing(before, &now)
                 }
                 _ => buckets,
@@ -222,8 +230,12 @@ impl Comparison {
             return live.fetch(new, &buckets, &[], (store, OF_LIVE)).await;
         };
         if !pairing.is_as_backed_up {
-            let last = store.lines::<Line>(&self.migrated)?.nth(SAMPLE).transpose()?;
-            let sample = Buckets::Below(last.map_or(BUCKETS, |line| line.bucket() + 1));
+            let step = store.lines::<IgnoredAny>(&self.migrated)?.count() as u64 / SAMPLE;
+            // Neighbouring buckets may hold rows of the same age.
+            let scattered =
+                |bucket: &u64| (bucket.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32).is_multiple_of(step);
+            let some = Vec::from_iter((0..BUCKETS).filter(scattered));
+            let sample = if step < 2 { Buckets::All } else { Buckets::Among(&some) };
             backup.fetch(old, &sample, &[], (store, OF_BACKUP)).await?;
             join(store, [OF_BACKUP, &self.migrated], &sample, |_, [backup, migrated]| {
                 self.merge.sample(&versions(&backup, &migrated, &[]));

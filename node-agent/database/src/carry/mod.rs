@@ -60,6 +60,14 @@ pub trait Sql: Send + Sync {
     /// A number that is not negative, from the values of these columns.
     fn hash(&self, columns: &[&ColumnShape]) -> String;
 
+    /// The same of a key. It may be cheaper, because it is never summed; its low bits must still vary.
+    fn key_hash(&self, columns: &[&ColumnShape]) -> String;
+
+    /// A number for a row whose key has this hash. It changes with every write, and is the same in the server's own copy of the database.
+    fn version(&self, _key_hash: &str) -> Option<String> {
+        None
+    }
+
     /// A word for each value, with spaces between them; see [`lockkeeper_core::carry::merge::Hashes`].
     fn hashes(&self, columns: &[&ColumnShape]) -> String;
 

@@ -27,7 +27,6 @@ impl Line {
 
 pub(super) enum Buckets<'b> {
     All,
-    Below(u64),
     Among(&'b [u64]),
 }
 
@@ -35,7 +34,6 @@ impl Buckets<'_> {
     pub fn has(&self, bucket: u64) -> bool {
         match self {
             Self::All => true,
-            Self::Below(end) => bucket < *end,
             Self::Among(sorted) => sorted.binary_search(&bucket).is_ok(),
         }
     }
@@ -75,8 +73,12 @@ impl Source {
         self.catalog.sql.hash(&Vec::from_iter(columns))
     }
 
+    fn key_hash(&self, of: &Compared) -> String {
+        self.catalog.sql.key_hash(&Vec::from_iter(&of.key))
+    }
+
     fn bucket(&self, of: &Compared) -> String {
-        format!("({} & {})", self.hash(&of.key), BUCKETS - 1)
+        format!("({} & {})", self.key_hash(of), BUCKETS - 1)
     }
 
     pub(super) async fn count(&mut self, table: &Relation) -> Answer<u64> {
@@ -86,9 +88,32 @@ impl Source {
         Ok(count)
     }
 
-    pub(super) async fn sums(&mut self, of: &Compared) -> Answer<Sums> {
-        let (bucket, row) = (self.bucket(of), self.hash(&of.columns));
-        let query = format!("select {bucket}, sum({row}) from {} group by 1", of.table.from);
+    /// `by_version`: for a comparison with the server's own copy, for which no value need be read.
+    fn sums_query(&self, of: &Compared, by_version: bool) -> String {
+        let version =
+            self.catalog.sql.version(&self.key_hash(of)).filter(|_| by_version && of.table.into.is_some());
+        let row = version.unwrap_or_else(|| self.hash(&of.columns));
+        format!("select {}, sum({row}) from {} group by 1", self.bucket(of), of.table.from)
+    }
+
+    /// [`Source::sums`] of a restored backup. They never change, so a rollback has them from its preview.
+    pub(super) async fn stored_sums(
+        &mut self,
+        of: &Compared,
+        by_version: bool,
+        store: &Store,
+    ) -> Answer<Sums> {
+        let name =
+            format!("sums-{}.json", &blake3::hash(self.sums_query(of, by_version).as_bytes()).to_hex()[..32]);
+        if let Some(sums) = store.get(&name)? {
+            return Ok(sums);
+        }
+        let sums = self.sums(of, by_version).await?;
+        store.put(&name, &sums).map(|()| sums)
+    }
+
+    pub(super) async fn sums(&mut self, of: &Compared, by_version: bool) -> Answer<Sums> {
+        let query = self.sums_query(of, by_version);
         let mut sums = Sums::new();
         let mut sink = |mut row: Vec<String>| {
             let sum = number(row.pop())?;
@@ -110,13 +135,12 @@ impl Source {
         let (sql, bucket) = (self.catalog.sql, self.bucket(of));
         let condition = match buckets {
             Buckets::All => "true".to_owned(),
-            Buckets::Below(end) => format!("{bucket} < {end}"),
             Buckets::Among(list) => {
                 sql.is_among(&bucket, &Vec::from_iter(list.iter().map(u64::to_string)).join(","))
             }
         };
         let mut columns =
-            vec![self.hash(&of.key), self.hash(&of.columns), sql.hashes(&Vec::from_iter(&of.columns))];
+            vec![self.key_hash(of), self.hash(&of.columns), sql.hashes(&Vec::from_iter(&of.columns))];
         columns.extend(values.iter().map(|column| sql.literal(column)));
         let query = format!(
             "select {} from {} where {condition} order by {bucket}",
@@ -170,9 +194,6 @@ pub(super) fn join<const N: usize>(
     // A line that cannot be read comes first, and ends it.
     let bucket_of = |line: &Answer<Line>| line.as_ref().ok().map(Line::bucket);
     while let Some(bucket) = sides.iter_mut().filter_map(|side| side.peek().map(bucket_of)).min() {
-        if matches!((buckets, bucket), (Buckets::Below(end), Some(bucket)) if bucket >= *end) {
-            break;
-        }
         let mut keys = BTreeMap::new();
         for (at, side) in sides.iter_mut().enumerate() {
             while let Some(line) = side.next_if(|line| bucket_of(line) == bucket).transpose()? {

@@ -84,6 +84,23 @@ impl Sql for Expressions {
         format!("cast(conv(left(md5({}), 15), 16, 10) as unsigned)", self.hashes(columns))
     }
 
+    /// A number is its own hash, with its high bits folded into the low ones.
+    fn key_hash(&self, columns: &[&ColumnShape]) -> String {
+        match columns {
+            [only]
+                if only
+                    .kind
+                    .split(['(', ' '])
+                    .next()
+                    .is_some_and(|kind| kind.ends_with("int") && !kind.ends_with("point")) =>
+            {
+                let number = format!("coalesce({}, -1)", sql::name(&only.name));
+                format!("({number} ^ ({number} >> 17) ^ ({number} >> 39))")
+            }
+            _ => self.hash(columns),
+        }
+    }
+
     fn hashes(&self, columns: &[&ColumnShape]) -> String {
         let each = columns.iter().map(|column| match value(column) {
             Value::Number(number) => format!("concat({number})"),

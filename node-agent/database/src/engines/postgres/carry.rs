@@ -94,6 +94,25 @@ impl Sql for Expressions {
         format!("({} & {})", hash_of(columns), i64::MAX)
     }
 
+    /// A number is its own hash, with its high bits folded into the low ones.
+    fn key_hash(&self, columns: &[&ColumnShape]) -> String {
+        match columns {
+            [only] if ["smallint", "integer", "bigint"].contains(&only.kind.as_str()) => {
+                let number =
+                    format!("(coalesce({}::bigint, -1::bigint) & {})", sql::name(&only.name), i64::MAX);
+                format!("({number} # ({number} >> 17) # ({number} >> 39))")
+            }
+            _ => self.hash(columns),
+        }
+    }
+
+    /// Of the transaction that wrote the row. Its age counts from the reader's transaction, so another age is taken off.
+    fn version(&self, key_hash: &str) -> Option<String> {
+        Some(format!(
+            "pg_catalog.hashint4extended((pg_catalog.age(xmin)::bigint - pg_catalog.age('3'::xid))::bit(32)::integer, {key_hash})"
+        ))
+    }
+
     fn hashes(&self, columns: &[&ColumnShape]) -> String {
         let each = columns
             .iter()
