@@ -14,6 +14,7 @@ use lockkeeper_core::{
         after_completion::{Question, Verdict, Watch, subject},
         exempt::is_unused,
     },
+    time::LogTime,
 };
 
 #[derive(Default)]
@@ -35,13 +36,14 @@ impl AfterCompletion {
         match self.watch.question() {
             None => self.is_wanted = false,
             Some(question) if self.asked.is_none() => {
-                let rollout = subject(state, facts.wall?)?.clone();
+                let now = facts.wall?;
+                let rollout = subject(state, now)?.clone();
                 let (api, state, unused) =
                     (api.clone(), state.clone(), is_unused(&rollout, &facts.responses));
                 self.is_wanted = true;
                 self.asked = Some(Box::pin(async move {
                     match question {
-                        Question::Neighbours => ask_neighbours(api, state, rollout).await,
+                        Question::Neighbours => ask_neighbours(api, state, rollout, now).await,
                         Question::Preview => rollback_look::ask(api, state, rollout, unused).await,
                     }
                 }));
@@ -61,7 +63,7 @@ impl AfterCompletion {
     }
 }
 
-async fn ask_neighbours(api: Api, state: State, rollout: Rollout) -> Option<String> {
+async fn ask_neighbours(api: Api, state: State, rollout: Rollout, now: LogTime) -> Option<String> {
     let (config, profile) = match observed_by(&state) {
         Ok(known) => known,
         Err(status) => return Some(status.message().to_owned()),
@@ -72,5 +74,5 @@ async fn ask_neighbours(api: Api, state: State, rollout: Rollout) -> Option<Stri
             && !query(member).is_ok_and(|query| query.databases.is_empty() && query.balancers.is_empty())
     };
     let looks = planning::asked_of(&api, &state, is_asked, query).await;
-    neighbours::trouble(&rollout, &looks)
+    neighbours::trouble(&rollout, &looks, now)
 }

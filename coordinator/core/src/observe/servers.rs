@@ -11,6 +11,9 @@ pub struct ServerFacts {
     pub replication: Option<Replication>,
     /// The lockouts that the primary's fencing table lists as active.
     pub lockouts: Vec<LockoutFacts>,
+    /// For how long the primary has been running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<crate::time::Millis>,
 }
 
 /// A lockout, and shell commands with which a person ends it. Lockkeeper never runs them.

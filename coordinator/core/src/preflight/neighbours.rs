@@ -4,9 +4,10 @@ use super::{Looks, questions};
 use crate::{
     cluster::ClusterSpec,
     ids::MemberName,
-    observe::{FactsQuery, HostFacts},
+    observe::{FactsQuery, HostFacts, ServerFacts},
     profile::Profile,
-    rollout::Rollout,
+    rollout::{Rollout, Status},
+    time::LogTime,
 };
 
 /// What `member` is asked: the databases and balancers of which it is an executor.
@@ -19,7 +20,17 @@ pub fn query(spec: &ClusterSpec, profile: &Profile, member: &MemberName) -> Resu
 }
 
 /// The first thing in the answers to [`query`] that is wrong or unknown.
-pub fn trouble(rollout: &Rollout, looks: &Looks) -> Option<String> {
+pub fn trouble(rollout: &Rollout, looks: &Looks, now: LogTime) -> Option<String> {
+    let Status::Completed { at } = rollout.status() else {
+        return Some("the upgrade has not completed".to_owned());
+    };
+    // The application's connections may stay broken after that.
+    let has_restarted =
+        |servers: &ServerFacts| servers.uptime.is_some_and(|up| up.0 < now.0.saturating_sub(at.0));
+    let mut servers = looks.values().flatten().flat_map(|facts| &facts.servers);
+    if let Some((name, _)) = servers.find(|(_, servers)| servers.as_ref().is_ok_and(has_restarted)) {
+        return Some(format!("database {name} has restarted since the upgrade"));
+    }
     let told = looks.iter().find_map(|(host, look)| match look {
         Ok(facts) => seen_by(rollout, host, facts),
         Err(_) => Some(format!("{host} does not answer")),

@@ -328,10 +328,20 @@ fn databases_and_balancers_must_be_seen_to_be_in_order() {
         servers: led_by(primary.clone()),
         ..HostFacts::default()
     };
+    let lockkeeper_core::rollout::Status::Completed { at } = rollout.status() else {
+        panic!("not completed")
+    };
+    let trouble =
+        |rollout, looks: &Looks| trouble(rollout, looks, lockkeeper_core::time::LogTime(at.0 + 60_000));
+    let up_for = |seconds| {
+        let servers = ServerFacts { uptime: Some(Millis::from_secs(seconds)), ..ServerFacts::default() };
+        Ok(HostFacts { servers: [(main(), Ok(servers))].into(), ..sound.clone() })
+    };
     let beside = |other| Looks::from([(member("n1"), Ok(sound.clone())), (member("n2"), other)]);
-    assert_eq!(trouble(&rollout, &beside(Ok(sound.clone()))), None);
+    assert_eq!(trouble(&rollout, &beside(up_for(61))), None);
     for other in [
         Err("no route".to_owned()),
+        up_for(59),
         Ok(HostFacts::all_late(Millis(1))),
         Ok(HostFacts { databases: [(main(), Err("refused".to_owned()))].into(), ..sound.clone() }),
         Ok(HostFacts { servers: [(main(), Err("no primary".to_owned()))].into(), ..sound.clone() }),

@@ -25,6 +25,7 @@ use lockkeeper_core::{
     ids::ClusterId,
     observe::Replication,
     rollout::{backup_jobs::BackupTask, replication::History},
+    time::Millis,
 };
 use secrecy::SecretString;
 use std::collections::BTreeMap;
@@ -256,6 +257,12 @@ where
         Ok(ServerFacts {
             replication: self.observe_replication(&found, None).await?,
             lockouts: repair::lockouts(commands, &self.name, &on_primary, &rows)?,
+            uptime: found
+                .ask(E::uptime(&self.spec))
+                .await
+                .ok()
+                .and_then(|seconds| seconds.parse().ok())
+                .map(Millis::from_secs),
         })
     }
 

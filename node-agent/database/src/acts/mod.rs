@@ -104,6 +104,11 @@ pub trait Dialect: Send + Sync + 'static {
         Self::VERIFIER
     }
 
+    /// Asks for the seconds since the server was started. Only an engine with [`Dialect::REPAIR`] is asked.
+    fn uptime(_spec: &DatabaseSpec) -> &'static str {
+        "select ''"
+    }
+
     /// Refuses a text that is no verifier.
     fn check(verifier: &str) -> Answer<&str>;
 

@@ -353,7 +353,7 @@ fn lag_is_shown_and_only_a_standby_that_is_away_is_a_problem() {
         let standbys = vec![Standby { name: "db2:5432".into(), position, promotable, ..Standby::default() }];
         let replication = Some(Replication { position: 9_000_000, standbys, ..Replication::default() });
         but(&all_well(&state), "n1", |facts| {
-            facts.servers.insert(database.clone(), Ok(ServerFacts { replication, lockouts: Vec::new() }));
+            facts.servers.insert(database.clone(), Ok(ServerFacts { replication, ..ServerFacts::default() }));
         })
     };
     let lagging = with(Some(2_000_000), true);

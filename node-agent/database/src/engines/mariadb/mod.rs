@@ -93,6 +93,13 @@ impl Dialect for Maria {
     const REPAIR: Option<Repair> =
         Some(Repair { remove_login: by_hand::remove_login, unlock: by_hand::unlock });
 
+    fn uptime(spec: &lockkeeper_core::cluster::DatabaseSpec) -> &'static str {
+        Flavor::declared(spec).pick(
+            "select variable_value from information_schema.global_status where variable_name = 'UPTIME'",
+            "select variable_value from performance_schema.global_status where variable_name = 'Uptime'",
+        )
+    }
+
     fn check(verifier: &str) -> Answer<&str> {
         if verifier.starts_with('$') { mysql::password::check(verifier) } else { native::check(verifier) }
     }

@@ -144,6 +144,10 @@ impl Dialect for Pg {
     const REPAIR: Option<Repair> =
         Some(Repair { remove_login: by_hand::remove_login, unlock: by_hand::unlock });
 
+    fn uptime(_spec: &lockkeeper_core::cluster::DatabaseSpec) -> &'static str {
+        "select extract(epoch from now() - pg_postmaster_start_time())::bigint::text"
+    }
+
     fn check(verifier: &str) -> Answer<&str> {
         scram::check(verifier)
     }
