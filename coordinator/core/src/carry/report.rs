@@ -64,6 +64,11 @@ impl CarryReport {
         !self.lost.is_empty() || self.more_tables > 0
     }
 
+    /// Such as `3 changed rows`.
+    pub fn kept_rows(&self) -> String {
+        format!("{} changed row{}", self.kept, if self.kept == 1 { "" } else { "s" })
+    }
+
     /// What is lost in a few words, such as `3 rows of tags, rows of log`.
     pub fn losses(&self) -> String {
         let each = self.lost.iter().map(|(table, lost)| match lost.rows {

@@ -1,8 +1,8 @@
 //! What a host is asked before a rollback, while users are still served.
 
-use crate::{cluster::DatabaseSpec, ids::DatabaseName};
+use crate::{carry::CarryReport, cluster::DatabaseSpec, ids::DatabaseName};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackQuery {
@@ -21,6 +21,9 @@ pub struct RollbackQuery {
     pub migrated: bool,
     /// The databases whose backups this host has taken.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
+    /// Those of them that would keep their later writes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub keeping: BTreeSet<DatabaseName>,
     /// What the rollout's steps have noted.
     pub outputs: BTreeMap<String, String>,
 }
@@ -30,6 +33,12 @@ pub struct RollbackFacts {
     pub problems: Vec<String>,
     /// By database what has been written since the upgrade.
     pub written: BTreeMap<DatabaseName, WrittenRows>,
+    /// By database what would be kept of that, or why it is not known.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub carry: BTreeMap<DatabaseName, Result<CarryReport, String>>,
+    /// Whether the host is still finding that out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
     /// What becomes of files. Agents older than 0.4.0 do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<super::FileFacts>,

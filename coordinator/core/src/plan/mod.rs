@@ -152,11 +152,14 @@ impl Plan {
         }
         let no_return = match self.steps.iter().find(|s| s.irreversible) {
             Some(step) => format!(
-                "Step {} of {} ({} {}) is the point of no return: after it, a rollback restores the backup.",
+                "Step {} of {} ({} {}) is the point of no return: after it, a rollback restores the backup.{}",
                 step.id,
                 self.steps.len(),
                 crate::wording::step_title(step.action.kind()),
-                step.target
+                step.target,
+                report::later_writes(self)
+                    .map(|writes| format!("\nA rollback {writes}."))
+                    .unwrap_or_default()
             ),
             None => format!("All of its {} steps can be undone.", self.steps.len()),
         };

@@ -19,6 +19,7 @@ use crate::{
     version::Version,
 };
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 pub use forecast::outage;
 pub(crate) use forecast::{longest, until_served};
@@ -57,6 +58,9 @@ pub struct PlanReport {
     pub undo: Vec<ReportLine>,
     /// The rollback after it.
     pub restore: Vec<ReportLine>,
+    /// What that does with later writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<String>,
     pub forecast: Forecast,
     /// What that means for users of balancers that hold requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -176,6 +180,7 @@ impl PlanReport {
             lines: lines::forward(plan),
             undo: lines::back(plan, &plan.undo),
             restore: lines::back(plan, &plan.restore),
+            rollback: later_writes(plan),
             forecast,
             hold: hold::forecasts(plan),
             client_wait: ClientWait::of(plan),
@@ -217,6 +222,22 @@ impl PlanReport {
     pub fn text(&self, glyphs: Glyphs) -> String {
         text::text(self, glyphs)
     }
+}
+
+/// Such as `keeps later writes`.
+pub(super) fn later_writes(plan: &Plan) -> Option<String> {
+    let mut by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for name in plan.targets.databases.keys().filter(|name| plan.restore_step(name).is_some()) {
+        by_reason.entry(plan.why_writes_are_discarded(name)).or_default().push(name.as_str());
+    }
+    let each = by_reason.iter().map(|(why, names)| {
+        let to = if by_reason.len() > 1 { format!(" to {}", names.join(", ")) } else { String::new() };
+        match why {
+            None => format!("keeps later writes{to} that have a place in the old schema"),
+            Some(why) => format!("DISCARDS later writes{to}: {why}"),
+        }
+    });
+    each.reduce(|all, next| format!("{all}; {next}"))
 }
 
 fn floor(plan: &Plan) -> Vec<String> {

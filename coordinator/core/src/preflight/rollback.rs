@@ -11,7 +11,7 @@ use crate::{
     profile::Profile,
     rollout::{Command, Rollout, State, apply::dry_run, rollback::Method},
     version::Version,
-    view::rollback::RollbackView,
+    view::rollback::{RollbackView, ShownLoss},
 };
 use std::collections::BTreeMap;
 
@@ -21,10 +21,16 @@ pub const NOT_READY: &str = "LK3045";
 #[error("nothing was changed, because the rollback would fail: {}. Fix that, or add --anyway", .0.join("; "))]
 pub struct NotReady(pub Vec<String>);
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("nothing was changed, because the rollback would now lose more than its preview showed: {}", .0.join(", "))]
+pub struct LosesMore(pub Vec<String>);
+
 /// The rollout whose hosts have to be asked before `command` is proposed. None if the command takes nothing back, or if the log
 /// will reject it whatever they say.
 pub fn subject<'a>(state: &'a State, actor: &Actor, command: &Command) -> Option<&'a Rollout> {
-    let rollout = if let Command::Rollback { rollout: id, .. } = command {
+    let rollout = if let Command::Rollback { rollout: id, .. }
+    | Command::RollbackAccepting { rollout: id, .. } = command
+    {
         state.rollout.iter().chain(state.history.iter().map(AsRef::as_ref)).find(|known| known.id == *id)
     } else {
         state.rollout.as_ref().filter(|_| matches!(command, Command::Restore { .. }))
@@ -36,12 +42,25 @@ pub fn may_begin(preview: &RollbackView) -> Result<(), NotReady> {
     if preview.problems.is_empty() { Ok(()) } else { Err(NotReady(preview.problems.clone())) }
 }
 
-/// What speaks against a rollback that no operator has seen the preview of. Writes that cannot be counted do. So do files
-/// of unknown fate, if users may have written them. `unused`: the new release has given nobody a good answer.
+/// Whether a confirmation of `shown` still covers what a fresh preview has found.
+pub fn is_confirmed(shown: &ShownLoss, preview: &RollbackView) -> Result<(), LosesMore> {
+    let more = preview.loss.as_ref().map(|now| shown.exceeded_by(now)).unwrap_or_default();
+    if more.is_empty() { Ok(()) } else { Err(LosesMore(more)) }
+}
+
+/// What speaks against a rollback that no operator has seen the preview of. Writes that it could not keep do, also if they cannot be
+/// counted. So do files of unknown fate, if users may have written them. `unused`: the new release has given nobody a good answer.
 pub fn obstacle(preview: &RollbackView, unused: bool) -> Option<String> {
     let rows = preview.backups.iter().find_map(|(database, backup)| match backup.lost.rows {
         Some(0) => None,
         _ if unused && backup.lost.all_exempt => None,
+        _ if let Some(report) = &backup.carry => Some(format!(
+            "the old schema of database {database} has no place for {}",
+            report.losses().replace(char::is_control, "?")
+        )),
+        _ if let Some(why) = &backup.carry_unknown => {
+            Some(format!("later writes to database {database} may be lost: {why}"))
+        }
         Some(rows) => Some(format!("{rows} rows were written to database {database} since it was unlocked")),
         None => Some(format!(
             "database {database} has changed since it was unlocked, or its writes cannot be counted"

@@ -16,7 +16,8 @@
 //! | anything else | halt |
 //!
 //! Once the database has been unlocked, two checks guard acknowledged writes. Before the rollout turns back, the hosts must
-//! report that nothing was written. Then, with all members stopped, the restore waits for an exact count of zero.
+//! report that nothing would be lost. Then, with all members stopped, the restore refuses to lose a write if it
+//! [keeps](super::keeping) them, and else waits for an exact count of zero.
 //! For writes during the lockout see [`other_writes`], and for those of the release itself [`exempt`](super::exempt).
 
 pub(crate) use super::rules::stopped::describe;
@@ -68,6 +69,9 @@ pub struct Automatic {
     /// When and why the new release was put back in service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reinstated: Option<(LogTime, String)>,
+    /// Whether an operator has ordered that, so that no halt follows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub given_up: bool,
 }
 
 impl Automatic {
@@ -302,7 +306,9 @@ pub(super) fn cancellable(rollout: &Rollout) -> impl Iterator<Item = &Step> {
 /// A lost agent may come back, and a step gets a second attempt. A health check has had its whole time limit already.
 pub(super) fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
     let may_repeat = |id| {
-        rollout.step(id).is_some_and(|step| step.action.kind() != ActionKind::Prove)
+        rollout
+            .step(id)
+            .is_some_and(|step| step.action.kind() != ActionKind::Prove && !rollout.has_found_no_place(step))
             && rollout.record(id).is_some_and(|record| record.attempt == Attempt(1))
             && !rollout.is_cancelled(id)
     };
@@ -325,10 +331,7 @@ pub fn needs_operator(rollout: &Rollout) -> bool {
 
 /// Whether an automatic rollback has found writes that its restore would lose.
 fn loss_stops_restore(rollout: &Rollout) -> bool {
-    let is_counted = |database| rollout.outputs.contains_key(&StepValue::Loss.of(database));
-    rollout.automatic.cause.is_some()
-        && (rollout.plan.targets.databases.keys().all(is_counted) || loss::discards_other_writes(rollout))
-        && rollout.plan.restore.iter().any(|step| loss::waits_for_acceptance(rollout, step))
+    rollout.automatic.cause.is_some() && loss::waits_for_acceptance(rollout)
 }
 
 /// A member without whose agent the rollback could not finish. Until it is back, operators keep all their choices.

@@ -12,7 +12,7 @@ use super::{
     state::{Rollout, Status, StepPhase},
 };
 use crate::{
-    ids::MemberName,
+    ids::{DatabaseName, MemberName},
     plan::{ActionKind, Step, StepValue},
     wording,
 };
@@ -159,8 +159,43 @@ fn restored(rollout: &Rollout) -> String {
         .databases
         .keys()
         .filter_map(|name| rollout.outputs.get(&StepValue::NotRestored.of(name)));
-    match Vec::from_iter(missing.flat_map(|lines| lines.lines()).map(public)).join("; ") {
-        missing if missing.is_empty() => format!("The database is as it was before the upgrade, and {lost}."),
-        missing => format!("The backup is restored, and {lost}. NOT as before the upgrade: {missing}."),
+    let missing = Vec::from_iter(missing.flat_map(|lines| lines.lines()).map(public)).join("; ");
+    let all = &rollout.plan.targets.databases;
+    let mut sentences = Vec::from_iter(all.keys().filter_map(|name| carried(rollout, name)));
+    match sentences.len() {
+        0 if missing.is_empty() => {
+            return format!("The database is as it was before the upgrade, and {lost}.");
+        }
+        0 => sentences.push(format!("The backup is restored, and {lost}.")),
+        some if some < all.len() => {
+            sentences.push(format!("The other backups are restored, and there {lost}."))
+        }
+        _ => {}
     }
+    sentences.extend((!missing.is_empty()).then(|| format!("NOT as before the upgrade: {missing}.")));
+    sentences.join(" ")
+}
+
+/// What became of the later writes to a database whose restore has kept them.
+fn carried(rollout: &Rollout, database: &DatabaseName) -> Option<String> {
+    let report = rollout.carried(database)?;
+    if report.unmodified {
+        return Some(format!(
+            "The migration had not changed {database}, so it stays as it is, and no write was lost."
+        ));
+    }
+    let others =
+        rollout.has_other_writes(database).then(|| "what others wrote during the lockout".to_owned());
+    let rows = report.loses_rows().then(|| public(&report.losses().replace(char::is_control, "?")));
+    let lost = match Vec::from_iter(rows.into_iter().chain(others)).join(", and ") {
+        lost if !lost.is_empty() => format!("LOST, and only in the failed database: {lost}"),
+        _ if !report.new_columns.is_empty() => {
+            "Only values in new columns stay in the failed database".to_owned()
+        }
+        _ if matches!(rollout.other_writes(database), Some(OtherWrites::Unknown(_))) => {
+            "No write is known to be lost".to_owned()
+        }
+        _ => "No write was lost".to_owned(),
+    };
+    Some(format!("The rollback of {database} has kept {}. {lost}.", report.kept_rows()))
 }

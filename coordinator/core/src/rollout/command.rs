@@ -288,6 +288,12 @@ pub enum Command {
         /// The errors that users get.
         text: String,
     },
+    /// As `Rollback`, with the losses that the preview has shown.
+    RollbackAccepting {
+        rollout: RolloutId,
+        reason: String,
+        accepted: super::keeping::AcceptedLosses,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -52,6 +52,7 @@ impl Command {
             {
                 4
             }
+            Command::RollbackAccepting { .. } => crate::carry::CARRY_FEATURE,
             Command::AcceptSchema { .. } => crate::rollout::accepted::ACCEPT_FEATURE,
             Command::AutoReopen { .. } => super::after_completion::REOPEN_FEATURE,
             Command::Removed { .. } => super::left::LEFT_FEATURE,

@@ -108,7 +108,7 @@ impl Command {
             Command::Removed { .. } => CommandKind::Removed,
             Command::Dumped { .. } => CommandKind::Dumped,
             Command::AcceptSchema { .. } => CommandKind::AcceptSchema,
-            Command::Rollback { .. } => CommandKind::Rollback,
+            Command::Rollback { .. } | Command::RollbackAccepting { .. } => CommandKind::Rollback,
             Command::Cancel { .. } => CommandKind::Cancel,
             Command::Submit { .. } => CommandKind::Submit,
             Command::Withdraw { .. } => CommandKind::Withdraw,

@@ -131,7 +131,12 @@ impl Inventory {
                 (Action::RestoreDatabase(restore), Some(StepPhase::Done { member, token, .. })) => {
                     let (set, database) = (restore.set.clone(), restore.database.clone());
                     let Some(spec) = rollout.plan.targets.databases.get(&database) else { continue };
-                    if rollout.way() == Direction::Restore {
+                    let carried = rollout.carried(&database).unwrap_or_default();
+                    if carried.unmodified {
+                        continue;
+                    }
+                    // Later writes are applied to a second copy, so the backup's own stays.
+                    if rollout.way() == Direction::Restore && carried.kept == 0 && !carried.loses_rows() {
                         self.note_restored(restore);
                     }
                     if self.is_complete && spec.engine.capabilities().drops_failed_database {
@@ -262,6 +267,7 @@ fn may_hold_writes(rollout: &Rollout, database: &DatabaseName) -> bool {
     failed_over
         || rollout.other_writes(database).is_some_and(|writes| writes != OtherWrites::None)
         || rollout.has_served()
+        || rollout.carried(database).is_some_and(|carried| carried.kept > 0 || carried.loses_rows())
         || loss(rollout) != Loss::Rows(0)
         || (unlocks.any(|step| rollout.is_tried(step.id)) && !none_counted)
 }

@@ -30,6 +30,7 @@ mod halt;
 pub mod health;
 pub mod health_url;
 pub mod hold;
+pub mod keeping;
 pub mod kept_rows;
 mod kind;
 mod late_stop;
@@ -47,7 +48,7 @@ pub mod people;
 #[cfg(feature = "plant")]
 pub mod plant;
 mod proven;
-mod reinstate;
+pub(crate) mod reinstate;
 pub mod rejection;
 pub mod replication;
 pub mod responses;

@@ -345,14 +345,14 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
     let reinstated =
         rollout.automatic.reinstated.as_ref().filter(|_| is_returning).map(|(since, obstacle)| {
             let text = format!(
-                "{}; no automatic rollback: {obstacle}. The new release is started again",
+                "{}; no rollback: {obstacle}. The new release is started again",
                 super::reinstate::cause(rollout)
             );
             let wait = Wait::for_person(Word::BackInService, text, super::rules::remedy::rollback(rollout));
             notice(
                 rollout,
                 NoticeKind::Halt,
-                "reinstated",
+                &format!("reinstated-{}", since.0),
                 &Why::new(format!("rollout {}", rollout.id), *since, wait),
             )
         });

@@ -3,7 +3,7 @@
 //! The lockout admits superusers, declared `infrastructure` logins and jobs inside the server. The database's steps keep them from
 //! writing or watch them, and report the result as an output. This module says what the steps are asked, and what their result means.
 
-use super::state::{Course, Rollout, State, StepPhase};
+use super::state::{Rollout, State, StepPhase};
 use crate::{
     cluster::BackupMethod,
     ids::DatabaseName,
@@ -72,9 +72,13 @@ impl Rollout {
 
     /// Whether the database may hold writes that are neither in its backup nor the migration's.
     pub fn may_lose_rows(&self, database: &DatabaseName) -> bool {
-        let refuses =
-            |step: &Step| step.target == Target::Database(database.clone()) && self.has_refused_loss(step);
-        self.was_opened(database) || self.has_other_writes(database) || self.plan.restore.iter().any(refuses)
+        self.was_opened(database) || self.may_lose_other_writes(database)
+    }
+
+    /// Whether somebody was seen to write to it during the lockout. No rollback can keep that.
+    pub(crate) fn may_lose_other_writes(&self, database: &DatabaseName) -> bool {
+        self.has_other_writes(database)
+            || self.plan.restore_step(database).is_some_and(|step| self.has_refused_loss(step))
     }
 }
 
@@ -99,8 +103,8 @@ pub(super) fn inputs(
     step: &Step,
 ) -> impl Iterator<Item = (String, String)> {
     let watches = state.floor() >= OTHER_WRITES_FEATURE && matches!(step.target, Target::Database(_));
-    let accepted =
-        matches!(&rollout.course, Course::Restore { decision, .. } if decision.accept_loss.is_some());
+    let accepted = rollout.accepted_rows().is_some()
+        || matches!(&step.target, Target::Database(database) if rollout.accepts_all_of(database));
     // On PostgreSQL the watch would keep an operator from repairing the data in a halt.
     let may_halt = step.action.kind() == ActionKind::CloseGrant && rollout.plan.policy.on_failure.is_halt();
     [

@@ -5,6 +5,7 @@
 
 use super::{
     Cause,
+    keeping::AcceptedLosses,
     rejection::Rejection,
     state::{Rollout, State, Status, StepPhase},
 };
@@ -38,6 +39,20 @@ pub struct RollbackRecord {
     pub ended_before: Option<LogTime>,
     /// The loss was announced and accepted while users still wrote, so it is not asked about again with users out.
     pub loss_accepted: bool,
+    /// The same for single databases and tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub accepted: AcceptedLosses,
+    /// `restore` has ordered that later writes are discarded, although they could be kept.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub discards: bool,
+}
+
+impl RollbackRecord {
+    /// What was accepted no longer counts.
+    pub(super) fn withdraw(&mut self) {
+        self.loss_accepted = false;
+        self.accepted.clear();
+    }
 }
 
 impl Rollout {

@@ -5,12 +5,13 @@ use super::{
     advice::{Advice, Choice, sentence},
     next::Facts,
     outlook::{Outlook, outlook},
+    reinstate,
     rollback::ROLLBACK_FEATURE,
     rules::{Wait, remedy, stopped, temporary_changes, under_way},
     state::{Decision, Rollout, State, Status, StepPhase},
     word::Word,
 };
-use crate::{plan::Step, time::LogTime};
+use crate::{carry::CARRY_FEATURE, plan::Step, time::LogTime};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +119,16 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     let goes_back = |advice: &Advice| matches!(advice.choice, Choice::Rollback { .. } | Choice::Abort);
     for why in all.iter_mut().filter(|why| why.owner == Owner::Person && !why.actions.iter().any(goes_back)) {
         why.actions.extend(back.clone());
+    }
+    if state.floor() >= CARRY_FEATURE && reinstate::waits_for_consent(rollout) {
+        let asks =
+            |advice: &Advice| matches!(advice.choice, Choice::Rollback { .. } | Choice::AcceptLoss { .. });
+        for why in all.iter_mut().filter(|why| why.actions.iter().any(asks)) {
+            if !why.actions.iter().any(goes_back) {
+                why.actions.push(remedy::rollback_again(rollout));
+            }
+            why.actions.extend(reinstate::may_give_up(rollout).then(|| remedy::give_up(rollout)));
+        }
     }
     super::outage::add_overdue(rollout, facts, &mut all);
     all.extend(undelivered(state, rollout.started));

@@ -3,9 +3,12 @@
 use super::{RolloutView, Stamp, rollout_view};
 use crate::{
     audit::Trail,
+    carry::CarryReport,
+    ids::DatabaseName,
     plan::{Timings, outage, trial::Trials},
     rollout::{
         Course, Excluded, Exclusion, Rollout, State,
+        keeping::AcceptedLosses,
         people::CertificateOrigin,
         state::{Approval, Event, FailedAttempt},
         took,
@@ -13,6 +16,7 @@ use crate::{
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// `history --json`: finished rollouts and the active one, oldest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -86,6 +90,12 @@ pub struct RestoreView {
     pub at: u64,
     /// Rows written since that may be lost, as it was accepted: a number, or `all`; none: none.
     pub accept_loss: Option<String>,
+    /// The same for single databases and tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub accepted: AcceptedLosses,
+    /// What was kept and lost of each database whose later writes were not discarded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub carried: BTreeMap<DatabaseName, CarryReport>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,6 +138,10 @@ fn told(trail: &Trail, r: &Rollout) -> HistoryRollout {
                 by: decision.by.clone(),
                 reason: decision.reason.clone(),
                 at: decision.since.0,
+                accepted: r.rollback.as_ref().map(|rollback| rollback.accepted.clone()).unwrap_or_default(),
+                carried: (r.plan.targets.databases.keys())
+                    .filter_map(|database| Some((database.clone(), r.carried(database)?)))
+                    .collect(),
                 accept_loss: decision.accept_loss.map(|rows| match rows {
                     u64::MAX => "all".to_owned(),
                     rows => rows.to_string(),

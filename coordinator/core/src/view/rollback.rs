@@ -1,14 +1,20 @@
 //! `rollback --dry-run`: what a rollback would do and lose.
 
+mod loss;
+
+pub use loss::{DatabaseLoss, ShownLoss};
+
 use crate::{
+    carry::{CarryReport, Consent},
     cluster::BackupMethod,
     identity::Right,
     ids::{DatabaseName, MemberName, RolloutId},
     observe::{FileFacts, HostFacts, RollbackQuery, WrittenRows},
     plan::{Action, Direction, Who},
     rollout::{
-        Rollout, State, StepPhase, Stop,
+        Rollout, State, StepPhase, Stop, exempt,
         other_writes::OtherWrites,
+        reinstate::waits_for_consent,
         rollback::{Method, approval_subject},
     },
     time::LogTime,
@@ -18,6 +24,9 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// How many tables or columns a preview names; `--json` has all.
+pub const TABLES_SHOWN: usize = 15;
 
 /// `rollback --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,11 +39,17 @@ pub struct RollbackView {
     pub to: Version,
     pub method: Method,
     pub backups: BTreeMap<DatabaseName, BackupView>,
-    /// Whether data may be lost: a database has been open or written to since its backup, or files of the site are set aside.
+    /// Whether data may be lost: writes that a database cannot keep, or files of the site that are set aside.
     pub loses_data: bool,
     /// Whether that is so only because of files.
     #[serde(default)]
     pub only_files: bool,
+    /// What a confirmation of this preview accepts. Agents older than feature level 11 do not say.
+    #[serde(default)]
+    pub loss: Option<ShownLoss>,
+    /// Whether a host is still finding out what can be kept. Ask again.
+    #[serde(default)]
+    pub pending: bool,
     /// What becomes of each member's files. Empty if the members were not asked.
     #[serde(default)]
     pub files: BTreeMap<MemberName, FileFacts>,
@@ -54,6 +69,11 @@ impl RollbackView {
     /// Whether writes to a database may be lost.
     pub const fn loses_rows(&self) -> bool {
         self.loses_data && !self.only_files
+    }
+
+    /// What a confirmation tells an agent that does not know [`RollbackView::loss`].
+    pub fn accepts_any_loss(&self) -> bool {
+        self.loses_rows() && self.backups.values().all(|backup| backup.carry.is_none())
     }
 
     /// What becomes of files, a sentence each. Only this says of a switch or a restore that no data is lost.
@@ -88,17 +108,98 @@ pub struct BackupView {
     pub lost: WrittenRows,
     /// Whether the newer database is kept beside the restored one.
     pub keeps_newer: bool,
+    /// What becomes of later writes, if the rollback keeps them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub carry: Option<CarryReport>,
+    /// Why that is not known, although it tries to. Then all may be lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub carry_unknown: Option<String>,
 }
 
-/// What `member` is asked; none if the rollback needs nothing of it, or has begun.
+impl BackupView {
+    /// What becomes of later writes: sentences, each with whether it tells of a loss, and its items. Empty if they are discarded.
+    pub fn about_writes(&self) -> Vec<(String, bool, Vec<String>)> {
+        let Some(report) = &self.carry else {
+            let unknown = self.carry_unknown.iter();
+            return unknown
+                .map(|why| (format!("All later writes may be LOST: {why}."), true, Vec::new()))
+                .collect();
+        };
+        if report.unmodified {
+            return vec![(
+                "The migration changed nothing; the database stays as it is.".to_owned(),
+                false,
+                Vec::new(),
+            )];
+        }
+        let name = |name: &String| name.escape_debug().to_string().replace("\\\"", "\"");
+        let first = |mut items: Vec<String>| {
+            let more = items.split_off(items.len().min(TABLES_SHOWN)).len();
+            items.extend((more > 0).then(|| format!("and {more} more")));
+            items
+        };
+        let none = if report.loses_rows() { "" } else { "; no rows are lost" };
+        let mut parts =
+            vec![(format!("Later writes are kept: {} so far{none}.", report.kept_rows()), false, Vec::new())];
+        if report.loses_rows() {
+            let tables = report.lost.iter().map(|(table, lost)| {
+                let rows = match lost.rows {
+                    Some(1) => "1 row".to_owned(),
+                    Some(rows) => format!("{rows} rows"),
+                    None => "an unknown number of rows".to_owned(),
+                };
+                let why = Vec::from_iter(lost.reasons.iter().map(|reason| reason.text())).join("; ");
+                format!("{rows} of {}: {why}", name(table))
+            });
+            parts.push((
+                "LOST, and kept only in the failed database:".to_owned(),
+                true,
+                first(tables.collect()),
+            ));
+        }
+        if !report.new_columns.is_empty() {
+            let columns = first(report.new_columns.iter().map(name).collect());
+            parts.push((
+                "Values in these new columns stay only in the failed database:".to_owned(),
+                false,
+                columns,
+            ));
+        }
+        parts
+    }
+}
+
+/// Whether a restore that keeps later writes is past the point at which more consent could matter.
+fn is_carrying(rollout: &Rollout, database: &DatabaseName) -> bool {
+    rollout.way() == Direction::Restore
+        && rollout.would_keep_writes(database)
+        && !rollout.may_lose_other_writes(database)
+        && rollout.plan.restore_step(database).is_some_and(|step| rollout.may_have_acted(step))
+}
+
+/// Whether the keeper of its backup is asked what a database would keep.
+fn asks_to_carry(rollout: &Rollout, database: &DatabaseName) -> bool {
+    rollout.would_keep_writes(database)
+        && !rollout.may_lose_other_writes(database)
+        && !is_carrying(rollout, database)
+}
+
+/// What `member` is asked; none if the rollback needs nothing of it. Once that has begun, it is asked only what would be lost.
 pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> Option<RollbackQuery> {
     let (steps, restores) = match rollout.rollback_method() {
-        Method::Restore if rollout.way() == Direction::Forward => (&rollout.plan.restore, true),
-        Method::SwitchBack => (&rollout.plan.undo, false),
-        Method::Restore | Method::Abort => return None,
+        Method::Restore if rollout.way() == Direction::Forward => (&rollout.plan.restore[..], true),
+        Method::Restore => (&[][..], true),
+        Method::SwitchBack => (&rollout.plan.undo[..], false),
+        Method::Abort => return None,
     };
+    let has_begun = restores && rollout.way() != Direction::Forward;
     let own = Who::Member(member.clone());
-    let keeps = |database: &DatabaseName| restores && rollout.keeper(database) == Some(member);
+    let is_open = |database: &DatabaseName| {
+        !rollout.is_restored(database) && (asks_to_carry(rollout, database) || waits_for_consent(rollout))
+    };
+    let keeps = |database: &DatabaseName| {
+        restores && rollout.keeper(database) == Some(member) && (!has_begun || is_open(database))
+    };
     let releases = steps.iter().filter_map(|step| match &step.action {
         Action::SwitchRelease(switch) if step.who == own => Some(switch),
         _ => None,
@@ -114,7 +215,7 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
             spec.instances.clone_from(&now.instances);
         }
     }
-    let needed = !databases.is_empty() || rollout.plan.bound.members.contains_key(member);
+    let needed = !databases.is_empty() || (!has_begun && rollout.plan.bound.members.contains_key(member));
     let outputs = if databases.is_empty() { BTreeMap::new() } else { rollout.outputs.clone() };
     (needed && !rollout.excluded.has(member)).then(|| RollbackQuery {
         releases: releases.clone().filter_map(|switch| switch.release.as_deref().cloned()).collect(),
@@ -126,6 +227,7 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
             .map(|switch| switch.directory.clone())
             .chain(files)
             .collect(),
+        keeping: databases.keys().filter(|database| asks_to_carry(rollout, database)).cloned().collect(),
         databases,
         outputs,
     })
@@ -154,6 +256,17 @@ fn files(
     files
 }
 
+/// A report as the rows that are lost.
+fn lost_rows(rollout: &Rollout, database: &DatabaseName, report: &CarryReport) -> WrittenRows {
+    let exempt = Consent { exempt: exempt::tables(rollout, database), ..Consent::default() };
+    let rows: Option<u64> = report.lost.values().map(|lost| lost.rows).sum();
+    WrittenRows {
+        rows: rows.filter(|_| report.more_tables == 0),
+        all_exempt: report.loses_rows() && exempt.exceeded_by(report).is_none(),
+        tables: report.lost.iter().filter_map(|(table, lost)| Some((table.clone(), lost.rows?))).collect(),
+    }
+}
+
 /// `answers` are those to [`rollback_query`], with each member's installed version.
 pub fn rollback(
     state: &State,
@@ -168,32 +281,43 @@ pub fn rollback(
         else {
             return None;
         };
-        let counted =
-            || answers.get(member)?.as_ref().ok()?.rollback.as_ref()?.written.get(&backup.database).cloned();
-        let none = WrittenRows { rows: Some(0), ..WrittenRows::default() };
+        let facts = answers.get(member).and_then(|answer| answer.as_ref().ok()?.rollback.as_ref());
         let database = &backup.database;
+        let counted = || facts?.written.get(database).cloned();
+        let none = WrittenRows { rows: Some(0), ..WrittenRows::default() };
         let others = rollout.other_writes(database);
+        let carry = rollout.would_keep_writes(database).then(|| match facts {
+            _ if rollout.may_lose_other_writes(database) => {
+                Err("others have written during the lockout".to_owned())
+            }
+            Some(facts) if let Some(told) = facts.carry.get(database) => told.clone(),
+            Some(facts) if facts.pending => Err(format!("{member} is still finding out what can be kept")),
+            Some(_) | None => Err(format!("{member} has not said what can be kept")),
+        });
         let lost = if rollout.is_exposed(database) || matches!(others, Some(OtherWrites::Seen(_))) {
             WrittenRows::default()
+        } else if let Some(Ok(report)) = &carry {
+            lost_rows(rollout, database, report)
         } else if rollout.may_lose_rows(database) {
             counted().unwrap_or_default()
         } else {
             // The host also counts during the lockout, once the migration has ended.
             counted().filter(|_| others.is_some()).unwrap_or(none)
         };
-        let keeps_newer =
-            plan.targets.databases.get(&backup.database)?.backup_method != BackupMethod::Snapshot;
-        Some((backup.database.clone(), BackupView { keeps_newer, taken: *began, host: member.clone(), lost }))
+        let view = BackupView {
+            keeps_newer: plan.targets.databases.get(database)?.backup_method != BackupMethod::Snapshot,
+            taken: *began,
+            host: member.clone(),
+            lost,
+            carry_unknown: carry.clone().and_then(Result::err),
+            carry: carry.and_then(Result::ok),
+        };
+        Some((database.clone(), view))
     });
     // What users write after a restore stays.
-    let is_restored = |database: &DatabaseName| {
-        rollout.way() == Direction::Restore
-            && plan.restore.iter().any(|step| {
-                matches!(&step.action, Action::RestoreDatabase(restore) if restore.database == *database)
-                    && rollout.is_done(step.id)
-            })
-    };
-    let backups: BTreeMap<_, _> = backups.filter(|(database, _)| !is_restored(database)).collect();
+    let backups: BTreeMap<_, _> = backups
+        .filter(|(database, _)| !rollout.is_restored(database) && !is_carrying(rollout, database))
+        .collect();
     let mut problems = Vec::new();
     for (member, answer) in answers {
         match answer {
@@ -217,10 +341,15 @@ pub fn rollback(
             }
         }
     }
-    let files = files(rollout, answers);
-    let loses_rows = backups
-        .iter()
-        .any(|(database, backup)| rollout.may_lose_rows(database) || backup.lost.rows != Some(0));
+    let files = if rollout.way() == Direction::Restore { BTreeMap::new() } else { files(rollout, answers) };
+    let losses = backups.iter().filter_map(|(database, backup)| {
+        let loses_all =
+            backup.carry_unknown.is_some() || rollout.may_lose_rows(database) || backup.lost.rows != Some(0);
+        let loss = backup.carry.as_ref().map_or(loses_all.then_some(DatabaseLoss::All), DatabaseLoss::of);
+        Some((database.clone(), loss?))
+    });
+    let losses: BTreeMap<_, _> = losses.collect();
+    let loses_rows = !losses.is_empty();
     let loses_files = files.values().any(|files| !files.set_aside.is_empty());
     let (subject, policy) = approval_subject(state, rollout);
     let signed = state.approvals.get(&subject).into_iter().flatten().map(|approval| &approval.actor);
@@ -235,6 +364,11 @@ pub fn rollback(
         method,
         loses_data: loses_rows || loses_files,
         only_files: loses_files && !loses_rows,
+        loss: Some(ShownLoss { databases: losses, files: loses_files }),
+        pending: answers
+            .values()
+            .flatten()
+            .any(|facts| facts.rollback.as_ref().is_some_and(|facts| facts.pending)),
         files,
         backups,
         begun: ended.is_none() && rollout.way() != Direction::Forward,

@@ -32,6 +32,7 @@ mod failover;
 mod fingerprint;
 mod four_eyes;
 mod guard;
+mod keeping;
 mod lint;
 mod linux;
 mod lockout;

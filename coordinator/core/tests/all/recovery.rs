@@ -33,7 +33,7 @@ use lockkeeper_core::{
     view::service::{Users, errands},
 };
 
-fn scenario_with(policy: &str, start_writes: &[&str]) -> Scenario {
+pub(crate) fn scenario_with(policy: &str, start_writes: &[&str]) -> Scenario {
     scenario_of(UNATTENDED_SAMPLE, policy, start_writes)
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn finish(
     assignment
 }
 
-fn with(value: StepValue, text: &str) -> (String, String) {
+pub(crate) fn with(value: StepValue, text: &str) -> (String, String) {
     (value.of(&main()), text.to_owned())
 }
 
@@ -89,6 +89,11 @@ pub(crate) fn fail(scenario: &mut Scenario, kind: ActionKind) -> Assignment {
 
 /// Goes on until so many members have users. The site had traffic before.
 pub(crate) fn admit(scenario: &mut Scenario, members: usize) {
+    admit_after(scenario, &[], members);
+}
+
+/// The same with further outputs of the unlock.
+pub(crate) fn admit_after(scenario: &mut Scenario, unlocked: &[(String, String)], members: usize) {
     for _ in 0..3 {
         finish(scenario, Drain, |drain| {
             let Action::Drain(at) = &drain.step.action else { unreachable!() };
@@ -98,18 +103,18 @@ pub(crate) fn admit(scenario: &mut Scenario, members: usize) {
             ]
         });
     }
-    finish(scenario, Unlock, |_| vec![with(StepValue::OpenedMark, "first")]);
+    finish(scenario, Unlock, |_| [&[with(StepValue::OpenedMark, "first")], unlocked].concat());
     for _ in 0..members {
         finish(scenario, Admit, |_| Vec::new());
     }
 }
 
-fn seen(errors: u64, total: u64) -> Responses {
+pub(crate) fn seen(errors: u64, total: u64) -> Responses {
     Responses { total, errors, ..Responses::default() }
 }
 
 /// What the balancer counts for the admitted members, in the order of their names.
-fn count(scenario: &mut Scenario, counts: &[Responses]) {
+pub(crate) fn count(scenario: &mut Scenario, counts: &[Responses]) {
     let asked = queries(&scenario.group.state, &member("db1"), LogTime(scenario.group.clock));
     scenario.group.responses = asked.into_keys().zip(counts.iter().copied()).collect();
 }
@@ -123,7 +128,7 @@ pub(crate) fn settles(scenario: &mut Scenario) -> &'static str {
     state.rollout.as_ref().unwrap_or_else(|| &state.history[0]).status().word()
 }
 
-fn notices(scenario: &mut Scenario) -> Vec<(String, Users)> {
+pub(crate) fn notices(scenario: &mut Scenario) -> Vec<(String, Users)> {
     let facts = scenario.group.facts();
     let due = errands(&scenario.group.state, &facts, LogTime(scenario.group.clock));
     due.into_iter().map(|errand| (errand.notice.code, errand.notice.users)).collect()
@@ -134,7 +139,7 @@ fn admitted(scenario: &Scenario) -> usize {
     rollout.plan.steps.iter().filter(|step| step.action.kind() == Admit && rollout.is_done(step.id)).count()
 }
 
-fn operator(scenario: &mut Scenario, command: Command) -> String {
+pub(crate) fn operator(scenario: &mut Scenario, command: Command) -> String {
     code(&scenario.group.commit(Some(&person("ola", Role::Operator)), command))
 }
 
@@ -289,7 +294,7 @@ fn rows_in_exempt_tables_stop_a_restore_only_if_a_user_may_have_written_them() {
         assert_eq!(settles(&mut scenario), end, "{members} {good_answers} {rest}");
     }
     let mut scenario = scenario_with("on_failure = \"rollback\"", &["nodes"]);
-    assert_eq!(scenario.until(Unlock).inputs[EXEMPT_TABLES], r#"["nodes"]"#);
+    assert!(!scenario.until(Unlock).inputs.contains_key(EXEMPT_TABLES), "PostgreSQL keeps later writes");
 }
 
 #[test]

@@ -104,6 +104,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
         for line in &report.restore {
             columns.line(line).into_iter().for_each(&mut say);
         }
+        report.rollback.iter().for_each(|writes| say(format!("rollback {writes}")));
     }
     say(String::new());
     let mut field = |name: &str, values: &[String]| {

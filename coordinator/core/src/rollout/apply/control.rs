@@ -1,6 +1,6 @@
 //! What people decide while a rollout is active, and the leader's halt.
 
-use super::{At, active, active_is, contradiction, grant, is_shutting, outcome, takeover};
+use super::{At, active, active_is, contradiction, grant, is_shutting, outcome, recourse, takeover};
 use crate::{
     identity::Right,
     ids::{RolloutId, StepId},
@@ -8,6 +8,7 @@ use crate::{
     rollout::{
         EventKind,
         command::{BlockedReport, HaltCause, Verdict},
+        reinstate,
         rejection::Rejection,
         state::{Course, Decision, GrantState, Rollout, State, StepPhase},
         stored::v1::text,
@@ -24,12 +25,22 @@ pub(super) fn pause(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), 
 }
 
 pub(super) fn resume(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
-    let by = at.actor(Right::Operate)?.name.clone();
     let rollout = active(state)?;
-    if let Some(failed) = failed_steps(rollout).next() {
-        return Err(Rejection::FailedStep(failed));
+    let gives_up = at.keeps && reinstate::may_give_up(rollout);
+    if rollout.goes_on() && !gives_up {
+        return Err(Rejection::WrongState { status: rollout.status().word().to_owned() });
+    }
+    let by = at.actor(Right::Operate)?.name.clone();
+    let running = rollout.steps.iter().find(|(_, record)| matches!(record.phase, StepPhase::Assigned { .. }));
+    match (running, failed_steps(rollout).next()) {
+        (Some((step, _)), _) if gives_up => return Err(Rejection::Unsettled(*step)),
+        (_, Some(failed)) if !gives_up => return Err(Rejection::FailedStep(failed)),
+        _ => {}
     }
     rollout.note(at, None, EventKind::Resumed { by });
+    if gives_up {
+        recourse::reinstate(rollout, at, true);
+    }
     go_on(rollout);
     Ok(())
 }

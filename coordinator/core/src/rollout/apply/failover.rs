@@ -75,9 +75,9 @@ pub(super) fn primary_changed(
     rollout.databases.insert(database.clone(), history);
 }
 
-const fn withdraw_loss_acceptance(rollout: &mut Rollout) {
+fn withdraw_loss_acceptance(rollout: &mut Rollout) {
     if let Some(rollback) = &mut rollout.rollback {
-        rollback.loss_accepted = false;
+        rollback.withdraw();
     }
     if let Course::Restore { decision, .. } = &mut rollout.course {
         decision.accept_loss = None;

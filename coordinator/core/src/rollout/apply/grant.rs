@@ -74,6 +74,7 @@ pub(super) fn elect(
     rollout.successors.remove(database);
     // The schema that an earlier attempt left says nothing about this one.
     rollout.outputs.remove(&StepValue::SchemaFound.of(database));
+    rollout.outputs.remove(&StepValue::Recorded.of(database));
     rollout.note(at, None, EventKind::Elected { member: member.clone(), database: database.clone(), token });
     Ok(())
 }

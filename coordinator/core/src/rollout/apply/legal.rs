@@ -94,8 +94,9 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::Elect, Some(S::Paused | S::Halted | S::Aborting | S::Restoring)) => WrongState,
         (C::Pause, Some(S::Running)) => Possible,
         (C::Pause, Some(S::Paused | S::Halted | S::Aborting | S::Restoring)) => WrongState,
-        (C::Resume, Some(S::Paused | S::Halted)) => Possible,
-        (C::Resume, Some(S::Running | S::Aborting | S::Restoring)) => WrongState,
+        // It gives up a rollback that waits for consent.
+        (C::Resume, Some(S::Paused | S::Halted | S::Restoring)) => Possible,
+        (C::Resume, Some(S::Running | S::Aborting)) => WrongState,
         (C::Abort, Some(S::Running | S::Paused | S::Halted)) => Possible,
         (C::Abort, Some(S::Aborting | S::Restoring)) => WrongState,
         (C::Retry, Some(S::Running | S::Paused | S::Halted)) => Possible,

@@ -43,6 +43,7 @@ use super::{
 };
 use crate::{
     audit::AuditEntry,
+    carry::CARRY_FEATURE,
     identity::{Actor, Right, Role},
     ids::{LogIndex, RequestId, RolloutId, StepId},
     rollout::stored::v1::{self, TYPED_FEATURE},
@@ -74,6 +75,8 @@ pub(super) struct At<'a> {
     unattended: bool,
     /// The same for [`TYPED_FEATURE`].
     typed: bool,
+    /// The same for [`CARRY_FEATURE`].
+    keeps: bool,
 }
 
 /// Applies the command at `index`. The same prefix of commands gives the same state on every build.
@@ -100,6 +103,7 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
         unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
         typed: state.floor() >= TYPED_FEATURE,
+        keeps: state.floor() >= CARRY_FEATURE,
     };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
@@ -130,6 +134,7 @@ pub fn dry_run(state: &State, actor: &Actor, command: &Command) -> Result<State,
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
         unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
         typed: state.floor() >= TYPED_FEATURE,
+        keeps: state.floor() >= CARRY_FEATURE,
     };
     change(&mut next, &at, command).map(|_| next)
 }
@@ -199,7 +204,10 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Notified(told) => notified::notified(state, at, told),
         Command::Restore { reason, accept_loss } => restore::restore(state, at, reason, *accept_loss)?,
         Command::Rollback { rollout, reason, accept_loss } => {
-            rollback::rollback(state, at, *rollout, reason, *accept_loss)?
+            rollback::rollback(state, at, *rollout, reason, *accept_loss, &Default::default())?
+        }
+        Command::RollbackAccepting { rollout, reason, accepted } => {
+            rollback::rollback(state, at, *rollout, reason, false, accepted)?
         }
         Command::Finish { rollout } => return finish::finish(state, at, *rollout).map(Some),
         Command::Takeover { database, to, restore_first, reason } => {

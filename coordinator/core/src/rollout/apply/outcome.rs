@@ -2,7 +2,8 @@
 
 use super::{At, active, grant, temporary_changes};
 use crate::{
-    plan::{ActionKind, Direction, Step, StepValue},
+    carry::NO_PLACE,
+    plan::{Action, ActionKind, Direction, Step, StepValue},
     rollout::{
         Cause, EventKind,
         command::{AttemptRef, BlockedReport, HaltCause, OutcomeResult},
@@ -102,6 +103,9 @@ pub(super) fn outcome(
                 halt(rollout, at, HaltCause::StepFailed { step: step.id, code });
                 return Ok(());
             }
+            if let Action::RestoreDatabase(restore) = &step.action {
+                rollout.outputs.remove(&StepValue::Carried.of(&restore.database));
+            }
             // A later rollback counts its loss from the first unlock.
             let unlocks_again =
                 rollout.automatic.reinstated.is_some() && rollout.way_of(step.id) == Direction::Forward;
@@ -186,6 +190,7 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
     if !cancelled
         && step.grant.is_none()
         && !step.irreversible
+        && code != NO_PLACE
         && rollout.failures <= rollout.plan.policy.max_failures
     {
         set(rollout, step, StepPhase::Pending);

@@ -39,7 +39,7 @@ pub(super) fn take(
             rollout.note(at, None, EventKind::UpgradeContinued);
         }
         Recourse::SetAside if is_chosen => set_aside(rollout, at),
-        Recourse::Reinstate if is_chosen => reinstate(rollout, at),
+        Recourse::Reinstate if is_chosen => reinstate(rollout, at, false),
         Recourse::Resume | Recourse::SetAside | Recourse::Reinstate => return Err(refusal),
     }
     rollout.stop = None;
@@ -66,11 +66,16 @@ fn set_aside(rollout: &mut Rollout, at: &At<'_>) {
     }
 }
 
-fn reinstate(rollout: &mut Rollout, at: &At<'_>) {
+pub(super) fn reinstate(rollout: &mut Rollout, at: &At<'_>, by_operator: bool) {
     let obstacle = reinstate::obstacle(rollout);
     rollout.note(at, None, EventKind::Reinstated { obstacle: obstacle.clone() });
     rollout.course = Course::Forward { no_return: rollout.no_return(), pause: None };
     (rollout.automatic.cause, rollout.automatic.reinstated) = (None, Some((at.time, obstacle)));
+    rollout.automatic.given_up = by_operator;
+    if let Some(rollback) = rollout.rollback.as_mut().filter(|_| at.keeps) {
+        rollback.withdraw();
+        rollback.discards = false;
+    }
     let ends_stay = rollout.plan.steps.iter().any(|step| step.ends_stay && !rollout.is_settled(step.id));
     let is_undone = |step: &&Step| {
         let is_to_revert = step

@@ -7,14 +7,56 @@ use crate::{
     plan::{Action, Direction, Step, Target},
     rollout::{
         Cause, EventKind,
+        loss::UNCOUNTED,
         rejection::Rejection,
         state::{Course, GrantState, Restore, RevertState, Rollout, State, StepPhase},
     },
 };
 
-/// Begins a restore. Said again while it restores, it accepts another loss and lets a failed step of the restore be
-/// tried again; it never goes forward again.
+/// The command `restore`, which discards later writes. What was accepted of a rollback that keeps them does not count for that.
 pub(super) fn restore(
+    state: &mut State,
+    at: &At<'_>,
+    reason: &str,
+    accept_loss: Option<u64>,
+) -> Result<(), Rejection> {
+    let rollout = active(state)?;
+    let (plan, has_begun) = (rollout.plan.clone(), rollout.way() == Direction::Restore);
+    let keeping = Vec::from_iter(plan.targets.databases.keys().filter(|database| {
+        if has_begun {
+            rollout.carries(database) && !rollout.is_restored(database)
+        } else {
+            rollout.keeps_writes(database)
+        }
+    }));
+    // This is also how the loss of writes during the lockout is accepted, which changes nothing else.
+    let answers = has_begun
+        && accept_loss == Some(UNCOUNTED)
+        && plan.targets.databases.keys().any(|database| rollout.may_lose_other_writes(database));
+    if keeping.is_empty() || answers {
+        return begin(state, at, reason, accept_loss);
+    }
+    // Its agent would go on without the acceptance.
+    let mut restores = keeping.iter().filter_map(|database| plan.restore_step(database));
+    if let Some(step) =
+        restores.find(|step| matches!(rollout.phase(step.id), Some(StepPhase::Assigned { .. })))
+    {
+        return Err(Rejection::Unsettled(step.id));
+    }
+    begin(state, at, reason, accept_loss)?;
+    let rollout = active(state)?;
+    let record = rollout.rollback.get_or_insert_default();
+    record.withdraw();
+    record.discards = true;
+    if let Course::Restore { decision, .. } = &mut rollout.course {
+        decision.accept_loss = accept_loss;
+    }
+    Ok(())
+}
+
+/// Begins a restore. Said again while it restores, it accepts another loss and lets a failed step of the restore be
+/// tried again.
+pub(super) fn begin(
     state: &mut State,
     at: &At<'_>,
     reason: &str,

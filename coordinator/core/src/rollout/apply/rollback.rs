@@ -8,6 +8,7 @@ use crate::{
     rollout::{
         Cause, EventKind,
         excluded::about,
+        keeping::AcceptedLosses,
         loss::UNCOUNTED,
         rejection::Rejection,
         rollback::{Method, RollbackRecord, approval_subject, candidate},
@@ -22,6 +23,7 @@ pub(super) fn rollback(
     id: RolloutId,
     reason: &str,
     accept_loss: bool,
+    accepted: &AcceptedLosses,
 ) -> Result<(), Rejection> {
     at.decider(Right::Operate, reason)?;
     // A refusal half-way must leave nothing changed.
@@ -36,8 +38,15 @@ pub(super) fn rollback(
             control::pause(&mut next, at, text::PAUSED_FOR_ROLLBACK)?;
         }
         Method::Restore => {
-            rollout.rollback.get_or_insert_default().loss_accepted |= accept_loss;
-            restore::restore(&mut next, at, reason, accept_loss.then_some(UNCOUNTED))?;
+            // It keeps later writes, unless `restore` was told that they may be lost.
+            let may_discard = rollout.accepted_rows().is_some();
+            let record = rollout.rollback.get_or_insert_default();
+            record.loss_accepted |= accept_loss;
+            record.discards &= may_discard;
+            for (database, loss) in accepted {
+                record.accepted.entry(database.clone()).or_insert_with(|| loss.clone()).add(loss);
+            }
+            restore::begin(&mut next, at, reason, accept_loss.then_some(UNCOUNTED))?;
         }
         Method::Abort | Method::SwitchBack => {
             if rollout.way() == Direction::Forward {
@@ -67,7 +76,7 @@ pub(super) fn reopen(
     if let Some(by) = by {
         rollout.approvals.extend(check_approvals(state, &subject, &policy, by)?);
     }
-    rollout.rollback = Some(RollbackRecord { ended_before: Some(ended), loss_accepted: false });
+    rollout.rollback = Some(RollbackRecord { ended_before: Some(ended), ..RollbackRecord::default() });
     rollout.generation = state.group.as_ref().map_or(rollout.generation, |group| group.generation);
     rollout.note(at, None, EventKind::Reopened { by: by.map_or(text::BY_POLICY, |by| &by.name).to_owned() });
     super::replication::reopen(state, &mut rollout);

@@ -55,6 +55,10 @@ fn for_step(
         Action::ProveBackup(set) | Action::RestoreDatabase(set) => {
             rollout.keeper(&set.database).filter(named)
         }
+        // The record of what the migration has changed is kept with the backup.
+        Action::Unlock(unlock) if rollout.is_to_record(&unlock.database) => {
+            rollout.keeper(&unlock.database).filter(named)
+        }
         _ => None,
     };
     let mut first = keeper.into_iter().chain(rollout.executors.get(target));

@@ -23,6 +23,9 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
     if rollout.has_refused_loss(step) {
         return Wait::for_person(code, text, [Choice::AcceptLoss { rows: None }.into()]);
     }
+    if rollout.has_found_no_place(step) {
+        return Wait::for_person(code, text, [remedy::rollback_again(rollout)]);
+    }
     // A retry is refused until the rollback has halted.
     if rollout.goes_on() && rollout.goes_on_past(step) {
         return Wait::for_rollout(

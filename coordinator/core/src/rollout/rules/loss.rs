@@ -3,13 +3,14 @@
 //! The counting is done where the database is, when all members are verified as stopped; here is only what it
 //! means. A count is of rows written, so it is never below the number of acknowledged writes.
 
-use super::{Refusal, Survey, Wait};
+use super::{Refusal, Survey, Wait, remedy};
 use crate::rollout::advice::{Advice, Choice};
 use crate::{
+    ids::DatabaseName,
     plan::{Action, Direction, Step, StepValue},
     rollout::{
         rejection::Rejection,
-        state::{Course, Rollout, StepPhase},
+        state::{Rollout, StepPhase},
         word::Word,
     },
 };
@@ -24,9 +25,15 @@ pub enum Loss {
     Uncounted,
 }
 
-/// What a restore of the plan's databases gives up. Nothing when no member at the new version could serve anybody.
+/// What a restore of the plan's databases gives up. Nothing when no member at the new version could serve anybody. Of a database that
+/// keeps later writes it is only what others wrote during the lockout: its restore checks the rest itself.
 pub fn loss(rollout: &Rollout) -> Loss {
-    if rollout.databases.values().any(|history| history.exposed) || discards_other_writes(rollout) {
+    loss_in(rollout, |_| true)
+}
+
+fn loss_in(rollout: &Rollout, counts: impl Fn(&DatabaseName) -> bool) -> Loss {
+    let exposed = rollout.databases.iter().filter(|(_, history)| history.exposed).map(|(name, _)| name);
+    if exposed.chain(with_other_writes(rollout)).any(&counts) {
         return Loss::Uncounted;
     }
     // Where nobody has decided on the rollback, what workers and starting members wrote counts too, unless it is exempt.
@@ -42,6 +49,9 @@ pub fn loss(rollout: &Rollout) -> Loss {
     let mut rows = 0_u64;
     for step in &rollout.plan.restore {
         let Action::RestoreDatabase(restore) = &step.action else { continue };
+        if !counts(&restore.database) || rollout.carries(&restore.database) {
+            continue;
+        }
         match rollout
             .outputs
             .get(&StepValue::Loss.of(&restore.database))
@@ -57,11 +67,17 @@ pub fn loss(rollout: &Rollout) -> Loss {
 /// Whether a rollback restores a database to which others have written during the lockout. A restore between two migration
 /// attempts refuses that by itself, and so halts the rollout.
 pub(in crate::rollout) fn discards_other_writes(rollout: &Rollout) -> bool {
-    let discards = |step: &Step| {
-        matches!(&step.action, Action::RestoreDatabase(restore) if rollout.has_other_writes(&restore.database))
-            && rollout.phase(step.id) != Some(&StepPhase::NotNeeded)
-    };
-    rollout.way() == Direction::Restore && rollout.plan.restore.iter().any(discards)
+    with_other_writes(rollout).next().is_some()
+}
+
+fn with_other_writes(rollout: &Rollout) -> impl Iterator<Item = &DatabaseName> {
+    rollout.plan.restore.iter().filter_map(|step| {
+        let Action::RestoreDatabase(restore) = &step.action else { return None };
+        let discards = rollout.way() == Direction::Restore
+            && rollout.has_other_writes(&restore.database)
+            && rollout.phase(step.id) != Some(&StepPhase::NotNeeded);
+        discards.then_some(&restore.database)
+    })
 }
 
 /// A restore would give something up that nobody accepted to lose. The acceptance is bound to the count: another number, also a
@@ -71,27 +87,36 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     if announced || !matches!(step.action, Action::RestoreDatabase(_)) {
         return None;
     }
-    let accepted = match &survey.rollout.course {
-        Course::Restore { decision, .. } => decision.accept_loss,
-        Course::Forward { .. } | Course::Undo(_) => None,
-    };
-    let (rows, needed) = match loss(survey.rollout) {
+    let rollout = survey.rollout;
+    let (rows, needed) = match loss_in(rollout, |database| !rollout.accepts_all_of(database)) {
         Loss::Rows(0) => return None,
         Loss::Rows(rows) => (Some(rows), rows),
         Loss::Uncounted => (None, UNCOUNTED),
     };
-    (accepted != Some(needed)).then(|| {
+    (rollout.accepted_rows() != Some(needed)).then(|| {
         Refusal::new(Rejection::LossNotAccepted { rows }, move |_, text| {
-            Wait::for_person(Word::LossNotAccepted, text, [Choice::AcceptLoss { rows }.into()])
+            // `restore` would discard the writes of the other databases too.
+            let keeps = rollout.plan.targets.databases.keys().any(|database| rollout.carries(database));
+            let accept = if keeps && !discards_other_writes(rollout) {
+                remedy::rollback_again(rollout)
+            } else {
+                Choice::AcceptLoss { rows }.into()
+            };
+            Wait::for_person(Word::LossNotAccepted, text, [accept])
         })
     })
 }
 
-/// Whether `step` is a restore that cannot begin until an operator accepts its loss.
-pub(in crate::rollout) fn waits_for_acceptance(rollout: &Rollout, step: &Step) -> bool {
-    matches!(step.action, Action::RestoreDatabase(_))
-        && !rollout.is_settled(step.id)
-        && refuses(&Survey::of(rollout), step).is_some()
+/// Whether a rollback has found writes that its restore would lose, and cannot go on until an operator accepts that.
+pub(in crate::rollout) fn waits_for_acceptance(rollout: &Rollout) -> bool {
+    let is_counted = |database| rollout.outputs.contains_key(&StepValue::Loss.of(database));
+    let waits = |step: &Step| {
+        matches!(step.action, Action::RestoreDatabase(_))
+            && !rollout.is_settled(step.id)
+            && refuses(&Survey::of(rollout), step).is_some()
+    };
+    (rollout.plan.targets.databases.keys().all(is_counted) || discards_other_writes(rollout))
+        && rollout.plan.restore.iter().any(waits)
 }
 
 /// What a person writes to accept a loss.

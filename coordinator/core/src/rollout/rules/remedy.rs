@@ -79,6 +79,18 @@ pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
     Some(Advice { effect: format!("return to {}; {loss}", plan.from), ..Choice::Rollback { method }.into() })
 }
 
+/// How a rollback gets the consent that it waits for.
+pub(in crate::rollout) fn rollback_again(rollout: &Rollout) -> Advice {
+    let effect = format!("return to {}; shows first what data would be lost", rollout.plan.from);
+    Advice { effect, ..Choice::Rollback { method: Method::Restore }.into() }
+}
+
+/// How it is given up instead.
+pub(in crate::rollout) fn give_up(rollout: &Rollout) -> Advice {
+    let effect = format!("give up the rollback, and put {} back in service", rollout.plan.to);
+    Advice { effect, ..Choice::Resume.into() }
+}
+
 /// What can be done about any step that an agent has, or has failed at.
 pub(in crate::rollout) fn of_attempt(
     rollout: &Rollout,

@@ -74,9 +74,11 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         return wait;
     }
     let failed = failed_steps(rollout).next().and_then(|id| rollout.step(id));
-    if let Some(step) = failed
-        .filter(|step| step.action.kind() == ActionKind::UpgradeDatabase || rollout.has_refused_loss(step))
-        && !matches!(cause, HaltCause::TwinGroup { .. })
+    if let Some(step) = failed.filter(|step| {
+        step.action.kind() == ActionKind::UpgradeDatabase
+            || rollout.has_refused_loss(step)
+            || rollout.has_found_no_place(step)
+    }) && !matches!(cause, HaltCause::TwinGroup { .. })
     {
         return failed::wait(rollout, step, code, &text);
     }

@@ -3,7 +3,7 @@
 use super::{Decision, Restore, Rollout, Status};
 use crate::{ids::StepId, plan::Direction, rollout::command::HaltCause, time::LogTime};
 
-/// Where a rollout goes. An operator who turned back never goes forward again; for the policy see `rollout::reinstate`.
+/// Where a rollout goes. One that has turned back never goes forward again, except by `rollout::reinstate`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Course {
     /// To the new version.

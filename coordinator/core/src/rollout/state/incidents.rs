@@ -1,4 +1,4 @@
-//! What went wrong in a rollout. A retry overwrites the record of a step, so the report reads these. `apply` does not.
+//! What went wrong in a rollout. A retry overwrites the record of a step, so the report reads these.
 
 use crate::{
     ids::{Attempt, MemberName, StepId},

@@ -4,7 +4,7 @@ use lockkeeper_core::rollout::automatic::Recourse;
 use lockkeeper_core::{
     cluster::OnUpgraderLoss,
     ids::{DatabaseName, MemberName, StepId, Token},
-    plan::{Action, ActionKind, Step, StepValue, Target},
+    plan::{Action, ActionKind, Direction, Step, StepValue, Target},
     rollout::{Command, OutcomeResult, Reply, Rollout, State, Status, StepPhase, state::GrantState},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,8 @@ pub struct Oracle {
     no_return: bool,
     restoring: bool,
     accepted: Option<u64>,
+    /// Whether `restore` has ordered that later writes are discarded.
+    discards: bool,
     /// What closing the last migration attempt read.
     left: BTreeMap<DatabaseName, Option<String>>,
     /// Databases whose tool was started under the last migration attempt.
@@ -138,7 +140,7 @@ impl Oracle {
                 assert!(self.no_return, "a restore before the point of no return");
                 assert!(self.running.is_empty(), "a restore with a holder that is not proven out");
                 self.restoring = true;
-                self.accepted = accept_loss.or(self.accepted);
+                (self.accepted, self.discards) = (accept_loss.or(self.accepted), true);
             }
             Command::AutoRollback { .. }
                 if after.rollout.as_ref().is_some_and(|r| r.automatic.cause.is_some()) =>
@@ -154,12 +156,11 @@ impl Oracle {
                 );
                 self.excluded.insert(member.clone());
             }
-            Command::AutoContinue { recourse: Recourse::Reinstate, .. } => {
-                assert!(
-                    self.restoring && self.back.is_empty(),
-                    "the new release starts on a restored database"
-                );
-                self.restoring = false;
+            Command::AutoContinue { recourse: Recourse::Reinstate, .. } | Command::Resume
+                if self.restoring && rollout.way() == Direction::Forward =>
+            {
+                assert!(self.back.is_empty(), "the new release starts on a restored database");
+                (self.restoring, self.no_return, self.accepted) = (false, true, None);
             }
             Command::AutoReopen { .. } => {
                 assert!(!rollout.plan.policy.on_failure.is_halt(), "no_silent_way_back: no such policy");
@@ -168,7 +169,7 @@ impl Oracle {
                 self.aborted = !self.restoring;
             }
             // Of the active rollout, or of a completed one.
-            Command::Rollback { accept_loss, .. }
+            Command::Rollback { .. } | Command::RollbackAccepting { .. }
                 if (self.no_return || before.rollout.is_none()) && self.running.is_empty() =>
             {
                 if before.rollout.is_none() {
@@ -176,7 +177,8 @@ impl Oracle {
                 }
                 self.renewed.clear();
                 self.restoring = true;
-                self.accepted = accept_loss.then_some(u64::MAX).or(self.accepted);
+                let all = matches!(command, Command::Rollback { accept_loss: true, .. });
+                (self.accepted, self.discards) = (all.then_some(u64::MAX).or(self.accepted), false);
             }
             Command::Finish { .. } => {
                 let done = after.history.back().expect("finish moves it to the history");
@@ -448,8 +450,9 @@ impl Oracle {
         let unanswered =
             old.outputs.iter().all(|(name, good)| !name.starts_with("responses.good.") || good == "0");
         let loses_nothing = counted("loss.main") || (counted("loss.main.rest") && unanswered);
+        let keeps = old.outputs.contains_key("carry.main.recorded") && !self.discards;
         assert!(
-            !served || loses_nothing || matches!(self.accepted, Some(super::drive::LOSS | u64::MAX)),
+            !served || loses_nothing || keeps || matches!(self.accepted, Some(super::drive::LOSS | u64::MAX)),
             "a loss that nobody accepted"
         );
     }

@@ -291,7 +291,7 @@ impl Play {
         let waits = lockkeeper_core::rollout::why(&self.group.state, &facts);
         let Some(wait) = waits.iter().find(|w| w.code == "loss-not-accepted") else { return };
         let (_, rows) = wait.remedy.split_once("--accept-loss ").expect("the line to write");
-        let accept_loss = Some(rows.parse().expect("a count"));
+        let accept_loss = Some(rows.split(' ').next().unwrap().parse().expect("a count"));
         self.group.must(Some(operator), Command::Restore { reason: "accepted".into(), accept_loss });
     }
 }

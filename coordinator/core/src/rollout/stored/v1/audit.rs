@@ -13,6 +13,7 @@ use crate::{
         Command, Envelope, OutcomeResult, Reply, TrustCommand,
         automatic::Recourse,
         command::{AttemptRef, CommandKind, HaltCause},
+        keeping::AcceptedLoss,
         people::PeopleCommand,
     },
     time::LogTime,
@@ -186,6 +187,18 @@ fn about(command: &Command) -> String {
             format!("rollout {rollout}, accepts any loss")
         }
         Command::Rollback { rollout, .. } => format!("rollout {rollout}"),
+        Command::RollbackAccepting { rollout, accepted, .. } => {
+            let each = accepted.iter().map(|(database, loss)| match loss {
+                AcceptedLoss::All => format!("any loss in {database}"),
+                AcceptedLoss::Tables(tables) => {
+                    format!(
+                        "losses in {database} of {:.1000}",
+                        joined(tables, ", ").replace(char::is_control, "?")
+                    )
+                }
+            });
+            format!("rollout {rollout}, accepts {}", joined(each, "; "))
+        }
         Command::Cancel { step, .. } | Command::Retry { step } => format!("step {step}"),
         Command::AcceptChange { key, .. } => key.to_string(),
         Command::Halt { rollout, .. } | Command::Finish { rollout } => format!("rollout {rollout}"),
@@ -275,6 +288,7 @@ fn why(command: &Command) -> String {
         | Command::Takeover { reason, .. }
         | Command::Restore { reason, .. }
         | Command::Rollback { reason, .. }
+        | Command::RollbackAccepting { reason, .. }
         | Command::Cancel { reason, .. }
         | Command::Withdraw { reason, .. }
         | Command::ExcludeInstance { reason, .. }

@@ -243,6 +243,8 @@ enum CommandV1 {
         backup: String,
     },
     AutoReopen(u64, String),
+    /// The rollout, the reason, and by database the tables; none for any loss.
+    RollbackAccepting(u64, String, BTreeMap<String, Option<Vec<String>>>),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -98,3 +98,5 @@ pub fn rollback_obstacle(failed: Option<StepId>, loss: Loss) -> String {
         }
     }
 }
+
+pub const NO_PLACE_FOR_WRITES: &str = "the rollback would lose later writes that nobody has accepted to lose";

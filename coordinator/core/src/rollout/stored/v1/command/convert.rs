@@ -2,7 +2,7 @@
 
 use super::RecourseV1;
 use super::*;
-use crate::rollout::automatic::Recourse;
+use crate::rollout::{automatic::Recourse, keeping::AcceptedLoss};
 
 impl CommandV1 {
     pub(super) fn of(command: &Command) -> Result<Self, StoredError> {
@@ -91,6 +91,13 @@ impl CommandV1 {
             Command::Pause { reason } => CommandV1::Pause { reason },
             Command::Rollback { rollout, reason, accept_loss } => {
                 CommandV1::Rollback { rollout: rollout.0, reason, accept_loss }
+            }
+            Command::RollbackAccepting { rollout, reason, accepted } => {
+                let accepted = accepted.into_iter().map(|(database, loss)| match loss {
+                    AcceptedLoss::All => (database.into(), None),
+                    AcceptedLoss::Tables(tables) => (database.into(), Some(Vec::from_iter(tables))),
+                });
+                CommandV1::RollbackAccepting(rollout.0, reason, accepted.collect())
             }
             Command::Cancel { step, reason } => CommandV1::Cancel { step: step.0, reason },
             Command::Submit { plan } => CommandV1::Submit { plan_json: crate::plan::render(&plan) },
@@ -257,6 +264,17 @@ impl CommandV1 {
             CommandV1::Pause { reason } => Command::Pause { reason },
             CommandV1::Rollback { rollout, reason, accept_loss } => {
                 Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss }
+            }
+            CommandV1::RollbackAccepting(rollout, reason, stored) => {
+                let mut accepted = BTreeMap::new();
+                for (database, tables) in stored {
+                    let loss = tables.map(|tables| AcceptedLoss::Tables(tables.into_iter().collect()));
+                    accepted.insert(
+                        text::<DatabaseName>("database", &database)?,
+                        loss.unwrap_or(AcceptedLoss::All),
+                    );
+                }
+                Command::RollbackAccepting { rollout: RolloutId(rollout), reason, accepted }
             }
             CommandV1::Cancel { step, reason } => Command::Cancel { step: StepId(step), reason },
             CommandV1::Submit { plan_json } => Command::Submit {
