@@ -99,7 +99,9 @@ impl Counter {
     pub async fn rollback(&self, id: String, rollout: u64) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
-            Counter::Client(client) => client.rollback(id, rollout, reason, false, ANYWAY).await,
+            Counter::Client(client) => {
+                client.rollback(id, rollout, reason, false, String::new(), ANYWAY).await
+            }
             Counter::Office(office) => office.rollback(id, rollout, reason).await,
         }
     }

@@ -37,6 +37,8 @@ pub enum Open {
         choice: Choice,
     },
     Rollback,
+    /// The same after a refusal. It also accepts what users still write to the tables that it shows.
+    RollbackAgain,
     /// The output of an attempt; 0 is the latest.
     Log {
         rollout: RolloutId,

@@ -18,13 +18,10 @@ use lockkeeper_core::{
         rollback::{Method, candidate},
     },
     time::LogTime,
-    view::rollback::{BackupView, RollbackView},
+    view::rollback::{BackupView, DatabaseLoss, RollbackView, ShownLoss, TABLES_SHOWN},
 };
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-
-/// How many tables the preview of a rollback lists.
-const TABLES_SHOWN: usize = 15;
 
 /// What a person confirms with a click. The page fills in `reason` and `reference`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +59,7 @@ pub enum Confirmation {
     Rollback {
         rollout: RolloutId,
         accept_loss: bool,
+        loss: Option<ShownLoss>,
         reason: String,
     },
     /// Approves the rollback of a rollout that has ended.
@@ -81,6 +79,9 @@ pub struct Dialog {
     pub required: bool,
     /// The buttons, each with its label.
     pub choices: Vec<(String, Confirmation)>,
+    /// Whether the page has to ask for it again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
 }
 
 impl Dialog {
@@ -91,6 +92,7 @@ impl Dialog {
             field: "Reason",
             required: true,
             choices: vec![(label.to_owned(), ask)],
+            pending: false,
         }
     }
 }
@@ -137,6 +139,7 @@ pub fn advice(rollout: RolloutId, advice: &Advice) -> Dialog {
         },
         required,
         choices: vec![(label, Confirmation::Advice { rollout, choice, reason: String::new() })],
+        pending: false,
     }
 }
 
@@ -162,11 +165,22 @@ pub fn plan(visitor: &Visitor<'_>, plan: &Plan, now: LogTime, clock: Clock<'_>) 
         }
         None => {}
     }
-    Dialog { title: capitalised(&title(plan)), body, field, required: false, choices }
+    Dialog { title: capitalised(&title(plan)), body, field, required: false, choices, pending: false }
 }
 
 pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) -> Dialog {
     let (rollout, mut choices, mut notes) = (view.rollout, Vec::new(), Vec::new());
+    let title = format!("Roll back from {} to {}?", view.from, view.to);
+    if view.pending {
+        let body = paragraph(
+            "Trying the later writes on a copy of the backup. That can take as long as a restore …",
+        );
+        return Dialog { title, body, field: "", required: false, choices, pending: true };
+    }
+    let has_no_limit = |loss: &DatabaseLoss| matches!(loss, DatabaseLoss::Tables(tables) if tables.values().all(Option::is_none));
+    if view.loss.iter().flat_map(|loss| loss.databases.values()).any(has_no_limit) {
+        notes.push("The loss includes what users still write to these tables.".to_owned());
+    }
     if view.cluster_file_changed {
         notes.push(
             "The cluster file has changed since. The rollback runs the commands of the upgrade's plan."
@@ -184,7 +198,12 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
         choices
             .push(("Approve".to_owned(), Confirmation::ApproveRollback { rollout, reason: String::new() }));
     }
-    let ask = Confirmation::Rollback { rollout, accept_loss: view.loses_rows(), reason: String::new() };
+    let ask = Confirmation::Rollback {
+        rollout,
+        accept_loss: view.accepts_any_loss(),
+        loss: view.loss.clone(),
+        reason: String::new(),
+    };
     match visitor.may(Right::Operate).then(|| visitor.try_rollback(rollout)) {
         Some(Ok(_)) if may_begin(view).is_err() => {
             notes.push("Fix the problems first, or run: lockkeeper rollback --anyway".to_owned())
@@ -214,13 +233,7 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
         .all(view.problems.iter().map(|problem| says("p", format!("Problem: {problem}")).class("said bad")))
         .all(notes.into_iter().map(paragraph));
     let field = if choices.is_empty() { "" } else { "Reason (optional)" };
-    Dialog {
-        title: format!("Roll back from {} to {}?", view.from, view.to),
-        body,
-        field,
-        required: false,
-        choices,
-    }
+    Dialog { title, body, field, required: false, choices, pending: false }
 }
 
 fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock: Clock<'_>) -> Element {
@@ -228,6 +241,15 @@ fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock:
     let taken = says("p", format!("The backup of \"{database}\" was taken on {} at ", backup.host))
         .put(moment(backup.taken.0, clock))
         .text(format!(". The newer database will be {newer}."));
+    let writes = backup.about_writes();
+    if !writes.is_empty() {
+        let parts = writes.into_iter().map(|(text, is_loss, items)| {
+            let items = items.into_iter().map(|item| says("li", item).class("said"));
+            let text = says("b", text).class(if is_loss { "said bad" } else { "said" });
+            el("div").put(el("p").put(text)).put(el("ul").all(items))
+        });
+        return el("div").put(taken).all(parts);
+    }
     let loss = match backup.lost.rows {
         Some(0) if !loses_data => {
             says("b", "The database has been locked since; no rows are lost.").class("good")

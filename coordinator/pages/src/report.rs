@@ -165,17 +165,26 @@ fn changed(rollout: &RolloutView, clock: Clock<'_>) -> Element {
 fn lost(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
     let restored = entry.restore.iter().map(|restore| {
         let rows = match restore.accept_loss.as_deref() {
-            None => "no data loss was accepted".to_owned(),
+            None if restore.accepted.is_empty() => "no data loss was accepted".to_owned(),
+            None => "the loss that the preview showed was accepted".to_owned(),
             Some("all") => "the loss of all data written since the backup was accepted".to_owned(),
             Some(rows) => format!("the loss of up to {rows} rows was accepted"),
         };
         word("Rollback to the backup", &rows, (&restore.by, &restore.reason, restore.at), clock)
     });
+    let carried = entry.restore.iter().flat_map(|restore| &restore.carried).map(|(database, report)| {
+        let came = match report.losses() {
+            _ if report.unmodified => "not restored, because the migration changed nothing".to_owned(),
+            lost if lost.is_empty() => format!("kept {}, and lost none", report.kept_rows()),
+            lost => format!("kept {}; only in the failed database: {lost}", report.kept_rows()),
+        };
+        el("li").put(says("b", format!("Database {database}"))).put(says("span", came).class("said"))
+    });
     let left = entry
         .left_out
         .iter()
         .map(|left| word(&left.what, "was excluded", (&left.by, &left.reason, left.at), clock));
-    let list = el("ul").class("rows").all(restored).all(left);
+    let list = el("ul").class("rows").all(restored).all(carried).all(left);
     let part = part("Data loss and exclusions");
     if list.is_empty() { part.put(says("p", "None.")) } else { part.put(list) }
 }

@@ -23,6 +23,7 @@ use lockkeeper_core::{
         stored,
     },
     time::LogTime,
+    view::rollback::ShownLoss,
     view::{Audience, logs::LogsView},
 };
 use lockkeeper_pages::{
@@ -185,9 +186,12 @@ impl Api {
                     shown.why.into_iter().flat_map(|why| why.actions).chain([Advice::from(Choice::Abort)]);
                 dialog::advice(rollout, &advised.find(|advice| advice.choice == choice).ok_or(OUTDATED)?)
             }
-            Open::Rollback => {
-                let preview =
+            Open::Rollback | Open::RollbackAgain => {
+                let mut preview =
                     self.rollback_view("", audience).await.map_err(|status| status.message().to_owned())?;
+                if open == Open::RollbackAgain {
+                    preview.loss = preview.loss.map(ShownLoss::at_any_count);
+                }
                 dialog::rollback(&visitor, &preview, &unwritten)
             }
             Open::File | Open::Log { .. } => return Err("this button asks no question".to_owned()),
@@ -250,13 +254,14 @@ impl Api {
             Confirmation::Advice { rollout, choice, reason } => {
                 service.follow_advice(with_reason(reason), rollout, &choice).await
             }
-            Confirmation::Rollback { rollout, accept_loss, reason } => {
+            Confirmation::Rollback { rollout, accept_loss, loss, reason } => {
                 let message = OperatorRollbackRequest {
                     request_id,
                     rollout: rollout.0,
                     reason,
                     accept_loss,
                     anyway: Some(false),
+                    loss_json: loss.map(|loss| serde_json::json!(loss).to_string()).unwrap_or_default(),
                 };
                 service.rollback(self.request(pass, message)).await
             }

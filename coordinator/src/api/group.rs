@@ -286,7 +286,7 @@ fn check_speaker(
         | Command::PermitAddress { .. }
         | Command::ExcludeBalancer { .. }
         | Command::ExcludeInstance { .. }
-        | Command::Rollback { .. } | Command::Cancel { .. }
+        | Command::Rollback { .. } | Command::RollbackAccepting { .. } | Command::Cancel { .. }
         | Command::Restore { .. } => role.is_some(),
         // What a leader proposes, it proposes on its own node.
         Command::Init { .. }

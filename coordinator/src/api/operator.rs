@@ -309,12 +309,8 @@ impl Operator for OperatorApi {
 
     async fn rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
-        let anyway = request.get_ref().anyway();
         let (span, r) = (span(&request, "rollback"), request.into_inner());
-        let (id, command) = (r.request_id.clone(), self.0.rollback_command(r));
-        if !anyway {
-            self.0.may_go_back(&actor, &command).await?;
-        }
+        let (id, command) = (r.request_id.clone(), self.0.checked_rollback(&actor, r).await?);
         self.changed(id, actor, span, command).await
     }
 

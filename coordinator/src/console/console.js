@@ -218,15 +218,22 @@ async function choose(ask, isOpen) {
   const { refused } = await post("ask", JSON.stringify({ ...ask, id, reason, reference: reason }));
   buttons.forEach((button) => (button.disabled = false));
   if (!isOpen()) return refused && show({ title: "Your last request failed", status: refused });
-  if (refused) at("answer").textContent = refused;
+  if (ask.what === "rollback" && refused?.includes("LK3045")) {
+    await question(at("asked").textContent, JSON.stringify({ open: "rollback-again" }), refused);
+    at("reason").value ||= reason;
+  } else if (refused) at("answer").textContent = refused;
   else if (ask.what.startsWith("approve")) show({ title: at("asked").textContent, status: "Approved." });
   else at("question").close();
 }
 
-async function question(title, request) {
-  const isOpen = show({ title, status: "Checking …" });
-  const { done, refused } = await post("dialog", request);
-  if (isOpen()) show(done ?? { title, status: refused });
+// `status` stays below the question.
+async function question(title, request, status = "") {
+  for (let isOpen = show({ title, status: "Checking …" }); ; await sleep(200)) {
+    const { done, refused } = await post("dialog", request);
+    if (!isOpen()) return;
+    isOpen = show(done ? { ...done, status } : { title, status: refused });
+    if (!done?.pending) return;
+  }
 }
 
 async function readPlan(file) {

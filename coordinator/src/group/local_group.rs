@@ -81,7 +81,10 @@ impl LocalGroup {
 
     /// Commits on this node, which must lead. The time of the envelope is this node's.
     pub async fn propose_here(&self, proposal: Proposal) -> Result<Reply, ConsensusError> {
-        if matches!(proposal.command, Command::Apply { .. } | Command::Rollback { .. }) {
+        if matches!(
+            proposal.command,
+            Command::Apply { .. } | Command::Rollback { .. } | Command::RollbackAccepting { .. }
+        ) {
             self.raise_floor().await?;
         }
         if stored::check_readable(&self.state.borrow(), &proposal.command).is_err() {

@@ -68,7 +68,8 @@ pub(super) async fn ask(api: Api, state: State, rollout: Rollout, unused: bool) 
             Ok(preview) => preview,
             Err(status) => return Some(format!("the hosts could not be asked: {}", status.message())),
         };
-        let is_uncounted = preview.backups.values().any(|backup| backup.lost.rows.is_none());
+        let is_uncounted =
+            preview.backups.values().any(|backup| backup.carry.is_none() && backup.lost.rows.is_none());
         match obstacle(&preview, unused) {
             Some(_) if is_single && is_uncounted && api.clock.boot().since(began) < SERVER_START => {
                 api.clock.sleep(Millis::from_secs(3)).await;

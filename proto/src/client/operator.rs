@@ -27,6 +27,8 @@ pub const CALL_DEADLINE: Duration = Duration::from_secs(15);
 pub const LOOK_DEADLINE: Duration = Duration::from_secs(120);
 /// Limit of `apply` and `trial`, which ask slow hosts again.
 const LAST_LOOK_DEADLINE: Duration = Duration::from_secs(360);
+/// To find out what a rollback would lose, a host may have to restore the backup.
+const PREVIEW_DEADLINE: Duration = Duration::from_secs(3600);
 
 /// Before a rollback the agent asks the hosts, unless it is to start `anyway`.
 const fn rollback_deadline(anyway: bool) -> Duration {
@@ -345,17 +347,26 @@ impl OperatorClient {
         answer(&self.0.clone().approve_rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
+    /// `loss_json` is the `loss` of the preview that was confirmed; empty for none.
     pub async fn rollback(
         &self,
         request_id: String,
         rollout: u64,
         reason: String,
         accept_loss: bool,
+        loss_json: String,
         anyway: bool,
     ) -> Result<ChangeAnswer, Status> {
-        let message =
-            OperatorRollbackRequest { request_id, rollout, reason, accept_loss, anyway: Some(anyway) };
-        answer(&self.0.clone().rollback(timed(message, rollback_deadline(anyway))).await?.into_inner())
+        let deadline = if loss_json.is_empty() { rollback_deadline(anyway) } else { PREVIEW_DEADLINE };
+        let message = OperatorRollbackRequest {
+            request_id,
+            rollout,
+            reason,
+            accept_loss,
+            anyway: Some(anyway),
+            loss_json,
+        };
+        answer(&self.0.clone().rollback(timed(message, deadline)).await?.into_inner())
     }
 
     pub async fn include(&self, id: String, member: String, reason: String) -> Result<ChangeAnswer, Status> {

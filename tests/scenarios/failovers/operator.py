@@ -77,7 +77,9 @@ class Operator:
             self.lockkeeper.run("rollback", "--approve")
         done = self.lockkeeper.run("rollback", "--yes", "--json")
         if done.returncode == 0 and (preview := json.loads(done.stdout))["loses_data"]:
-            rows = preview["backups"]["main"]["lost"]["rows"]
+            backup = preview["backups"]["main"]
+            # Of a rollback that keeps later writes, `--yes` accepts any count in the tables shown.
+            rows = None if "carry" in backup else backup["lost"]["rows"]
             self.announced += math.inf if rows is None else rows
         return done.returncode == 0
 

@@ -20,6 +20,9 @@ pub struct PauseArgs {
 }
 
 /// Resume a paused rollout, or a halted one after fixing the cause.
+///
+/// If a rollback waits because it would lose more than was accepted, this gives it up: the new release goes back into service, and
+/// the rollout completes.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = RESUME_HELP)]
 pub struct ResumeArgs {}

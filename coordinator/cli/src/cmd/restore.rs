@@ -12,7 +12,7 @@ use lockkeeper_proto::client::operator::OperatorClient;
 /// verified and renamed; the failed database is kept, locked, as NAME_failed_SET. Then members switch to the
 /// old release, the database is unlocked, and members start one at a time.
 ///
-/// If the new version has served users, the restore waits before discarding data, and `status --why` shows
+/// Unlike rollback, it discards later writes. If the new version has served users, it waits before that, and `status --why` shows
 /// how many rows were written. Run it again with `--accept-loss` and that number.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]

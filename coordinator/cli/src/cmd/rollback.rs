@@ -1,6 +1,6 @@
 //! `lockkeeper rollback`.
 
-use super::{Context, follow, parse_visible, reply};
+use super::{Context, follow, parse, parse_visible, reply};
 use crate::{
     connect::Session,
     error::CliError,
@@ -11,15 +11,19 @@ use crate::{
 use lockkeeper_core::{
     preflight::rollback::{NOT_READY, may_begin},
     version::Version,
-    view::{StatusView, rollback::RollbackView},
+    view::{
+        StatusView,
+        rollback::{DatabaseLoss, RollbackView, ShownLoss},
+    },
 };
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use std::time::Duration;
 
 /// Return to the previous release, during an upgrade or after it.
 ///
-/// Before the database was migrated it aborts. After that it restores the backup, and first says how old that is and about how
-/// much would be lost. After a rolling upgrade it switches one member after another back. Once the rollout has ended, a rollback
+/// Before the database was migrated it aborts. After that it restores the backup. On PostgreSQL, MariaDB and MySQL it keeps later
+/// writes that have a place in the old schema. It first shows what would be lost, and is refused if that has grown by the time
+/// you confirm. After a rolling upgrade it switches one member after another back. Once the rollout has ended, a rollback
 /// needs the same approvals as a plan; it is possible until a clean-up or the backup of a later upgrade.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
@@ -37,7 +41,8 @@ pub struct Args {
     /// Approve it, and do not start it.
     #[arg(long, conflicts_with = "follow")]
     approve: bool,
-    /// Do not ask; this accepts the loss. It asks where data may be lost, and once the rollout has ended.
+    /// Do not ask; this accepts the loss, at any count in the tables shown. It asks where data may be lost, and once the
+    /// rollout has ended.
     #[arg(short, long)]
     yes: bool,
     /// Start although a problem was found.
@@ -56,8 +61,9 @@ Changes: members and databases return to the old version; that cannot be undone.
   failed steps again.
 Ctrl-C: once it has begun it continues without this command. While it waits for a migration, the
   rollout stays paused.
-Exit codes: 0 begun, approved or shown; 1 error; 3 a problem was found; 4 rejected (LK3005: not
-  approved; LK3042: nothing to roll back); with --follow 5 if it halts.
+Exit codes: 0 begun, approved or shown; 1 error; 3 a problem was found, or more would be lost than
+  was shown; 4 rejected (LK3005: not approved; LK3042: nothing to roll back); with --follow 5 if it
+  halts.
 Example:
   lockkeeper rollback --dry-run
   lockkeeper rollback --approve --reason INC-4712
@@ -67,10 +73,46 @@ Example:
 const REQUESTS_MAX: usize = 4;
 
 pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
-    let (session, to) = (context.session()?, args.to.as_ref().map(ToString::to_string).unwrap_or_default());
-    let json = session
-        .look("check the rollback", async |client: OperatorClient| client.rollback_preview(to.clone()).await)
-        .await?;
+    let session = context.session()?;
+    let mut is_again = false;
+    loop {
+        match attempt(context, &session, &args, is_again).await {
+            Err(CliError::Answered { code: Some(code), text, .. })
+                if code == NOT_READY && !args.yes && out::require_terminal().is_ok() =>
+            {
+                out::say(&format!("blocked[{code}]: {}", render::visible::line(&text)));
+                is_again = true;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Its JSON, once the hosts know what can be kept.
+async fn preview(session: &Session, args: &Args) -> Result<String, CliError> {
+    let to = args.to.as_ref().map(ToString::to_string).unwrap_or_default();
+    let mut has_told = false;
+    loop {
+        let ask = async |client: OperatorClient| client.rollback_preview(to.clone()).await;
+        let json = session.look("check the rollback", ask).await?;
+        if !parse::<RollbackView>("rollback", &json)?.pending {
+            return Ok(json);
+        }
+        if !std::mem::replace(&mut has_told, true) {
+            out::say("trying the later writes on a copy of the backup; that can take as long as a restore");
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Shows the preview, asks, and starts. `is_again`: the last confirmation was refused, so users are still writing.
+async fn attempt(
+    context: &Context,
+    session: &Session,
+    args: &Args,
+    is_again: bool,
+) -> Result<Exit, CliError> {
+    let json = preview(session, args).await?;
     let view: RollbackView = parse_visible("rollback", &json)?;
     out::data(&if args.json {
         render::json::pretty(&json)
@@ -78,7 +120,7 @@ pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
         render::rollback::text(&view, &Moment::system())
     })?;
     if args.approve {
-        return approve(context, &session, &view, &args.reason).await;
+        return approve(context, session, &view, &args.reason).await;
     }
     // The agent refuses by the same rule. Here it ends a dry run, spares the question, and covers agents up to 0.3.0.
     if !args.anyway && may_begin(&view).is_err() {
@@ -96,27 +138,41 @@ pub async fn run(context: &Context, args: Args) -> Result<Exit, CliError> {
         );
         return Ok(Exit::Rejected);
     }
-    if !args.yes && (view.loses_data || view.ended.is_some()) {
-        out::confirm(&format!("Return to {}?", view.to))?;
+    // With the tables' names as they are, not as a terminal shows them.
+    let loss = parse::<RollbackView>("rollback", &json)?.loss;
+    let loss = if args.yes || is_again { loss.map(ShownLoss::at_any_count) } else { loss };
+    if !args.yes && (view.loses_data || view.ended.is_some() || is_again) {
+        let mut losses = loss.iter().flat_map(|loss| loss.databases.values());
+        let grows = is_again && losses.any(|loss| matches!(loss, DatabaseLoss::Tables(_)));
+        let more = if grows { ", and also lose what users still write to these tables" } else { "" };
+        out::confirm(&format!("Return to {}{more}?", view.to))?;
     }
+    let loss = loss.map(|loss| serde_json::json!(loss).to_string()).unwrap_or_default();
     for _ in 0..REQUESTS_MAX {
         let id = reply::request_id();
         let ask = async |client: OperatorClient| {
             client
-                .rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_rows(), args.anyway)
+                .rollback(
+                    id.clone(),
+                    view.rollout.0,
+                    args.reason.clone(),
+                    view.accepts_any_loss(),
+                    loss.clone(),
+                    args.anyway,
+                )
                 .await
         };
         let applied = match reply::applied(context, session.change("roll back", ask).await?, Exit::Error) {
             Ok(applied) => applied,
             Err(exit) => return Ok(exit),
         };
-        if !has_begun(&session, &view).await? {
+        if !has_begun(session, &view).await? {
             continue;
         }
         if args.follow {
             return follow::follow(
                 context,
-                &session,
+                session,
                 view.rollout,
                 applied.index,
                 follow::Format::for_reader(context),

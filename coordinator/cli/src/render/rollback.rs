@@ -1,11 +1,11 @@
 //! What a rollback would do and lose, as text.
 
 use super::moment::{Moment, span};
-use lockkeeper_core::{rollout::rollback::Method, view::rollback::RollbackView};
+use lockkeeper_core::{
+    rollout::rollback::Method,
+    view::rollback::{RollbackView, TABLES_SHOWN},
+};
 use std::cmp::Reverse;
-
-/// The tables with the most rows; `--json` has all.
-const TABLES_SHOWN: usize = 15;
 
 pub fn text(view: &RollbackView, moment: &Moment) -> String {
     let ago = |at: u64| span(moment.now.saturating_sub(at));
@@ -22,8 +22,9 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
             "One member after another returns to the old release. The database stays as it is."
         }
         Method::Restore if view.begun && view.backups.is_empty() => {
-            "The backup is restored already. Failed steps are tried again; no more rows are lost."
+            "The restore has begun already. Failed steps are tried again; no more rows are lost."
         }
+        Method::Restore if view.begun => "The rollback has begun, and has not restored the backup yet.",
         Method::Restore => {
             "All members will be stopped; the application is down until the backup is restored."
         }
@@ -36,6 +37,14 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
             backup.host,
             if backup.keeps_newer { "kept" } else { "OVERWRITTEN" }
         ));
+        let writes = backup.about_writes();
+        for (text, _, items) in &writes {
+            lines.push(format!("  {text}"));
+            lines.extend(items.iter().map(|item| format!("    {item}")));
+        }
+        if !writes.is_empty() {
+            continue;
+        }
         lines.push(match backup.lost.rows {
             Some(0) if !view.loses_rows() => "  It has been locked since; no rows are lost.".to_owned(),
             Some(rows) => format!(

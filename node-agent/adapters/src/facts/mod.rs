@@ -83,6 +83,8 @@ struct SlowWork {
     releases: Overdue<(PathBuf, Vec<String>), Result<String, Failure>>,
     /// By release, and whether a check asks.
     staging: Overdue<(Box<StagingQuery>, bool), StagingFacts>,
+    /// By the records of the migrations.
+    carries: Overdue<Vec<String>, rollback::Previews>,
 }
 
 impl Default for SlowWork {
@@ -93,6 +95,8 @@ impl Default for SlowWork {
             // Whoever is told that releases differ changes one.
             releases: Overdue::new(|_| false),
             staging: Overdue::new(|_| false),
+            // Users go on writing.
+            carries: Overdue::new(|_| false),
         }
     }
 }
@@ -163,7 +167,7 @@ impl Inspector {
         facts.responses = crate::balancer::steps::responses::count(&query.responses).await;
         let looking = Looking::begin(LOOK_WITHIN);
         if let Some(rollback) = &query.rollback {
-            facts.rollback = looking.at("", "its backups", self.before_rollback(rollback)).await;
+            facts.rollback = self.before_rollback(rollback, &looking).await;
         }
         if query.prove.is_some() && !query.shared.is_empty() {
             let paths = query.shared.clone();
