@@ -136,7 +136,7 @@ impl Inventory {
                         continue;
                     }
                     // Later writes are applied to a second copy, so the backup's own stays.
-                    if rollout.way() == Direction::Restore && carried.kept == 0 && !carried.loses_rows() {
+                    if rollout.way() == Direction::Restore && carried.kept == 0 {
                         self.note_restored(restore);
                     }
                     if self.is_complete && spec.engine.capabilities().drops_failed_database {
