@@ -5,7 +5,8 @@ use super::{Reason, pairing::Pairing};
 /// The hash of a null.
 pub const NULL: &str = "-";
 
-/// A row: the hashes of its values, in the order of [`Pairing::compared`]. One of the backup has only the shared columns.
+/// A row: the hashes of its values, in the order of [`Pairing::compared`]. One of the backup has the shared columns, and in a
+/// sample then those that the migration has dropped.
 pub type Hashes<'a> = Vec<&'a str>;
 
 /// The rows with one key. Only a table without a key has several.
@@ -59,6 +60,8 @@ pub struct Merge {
     appeared: u64,
     /// For each further column: the hash that all rows have; none once two differ.
     fill: Vec<Option<String>>,
+    /// Whether some row shows that it is no dropped column under another name.
+    is_unrelated: Vec<bool>,
 }
 
 impl Merge {
@@ -74,6 +77,7 @@ impl Merge {
             gone: 0,
             appeared: 0,
             fill: Vec::new(),
+            is_unrelated: Vec::new(),
         }
     }
 
@@ -86,6 +90,10 @@ impl Merge {
             for ((values, changed), (old, new)) in self.values.iter_mut().zip(old.iter().zip(new)) {
                 *values += u64::from(*old != NULL);
                 *changed += u64::from(*old != NULL && old != new);
+            }
+            self.is_unrelated.resize(new.len() - self.shared, false);
+            for (is_unrelated, hash) in self.is_unrelated.iter_mut().zip(&new[self.shared..]) {
+                *is_unrelated |= *hash == NULL || !old[self.shared..].contains(hash);
             }
         }
         for further in rows.migrated.iter().map(|row| &row[self.shared..]) {
@@ -127,12 +135,11 @@ impl Merge {
     }
 
     fn may_take(&self, column: usize, hash: &str) -> bool {
-        hash == NULL
-            || match self.values.get(column) {
-                Some((values, changed)) => 2 * changed <= *values,
-                // What the migration has given to every row did not come from a dropped column.
-                None => self.fill.get(column - self.shared).is_some_and(|fill| fill.as_deref() == Some(hash)),
-            }
+        match (self.values.get(column), column.saturating_sub(self.shared)) {
+            (Some((values, changed)), _) => hash == NULL || 2 * changed <= *values,
+            // The dropped columns get their defaults, so this one must hold nothing of its own: only what every row was given.
+            (None, at) => self.is_unrelated.get(at) == Some(&true) && self.fill[at].as_deref() == Some(hash),
+        }
     }
 
     fn may_insert(&self, live: &Hashes<'_>) -> Result<(), Reason> {
@@ -258,11 +265,16 @@ mod tests {
 
     #[test]
     fn a_new_column_may_be_a_renamed_one_unless_all_rows_got_the_same_value() {
-        let renamed = merge(&[0], &["1 a x | 1 a x p no", "2 b x | 2 b x q no"]);
-        assert_eq!(renamed.decide(&versions(" | | 3 c x - no")), one(&[Live(0)]));
-        for rows in [" | | 3 c x p no", " | | 3 c x - yes", "1 a x | 1 a x p no | 1 a x - no"] {
-            assert_eq!(renamed.decide(&versions(rows)), CONVERTED, "{rows}");
+        let unrelated = merge(&[0], &["1 a x no | 1 a x - no", "2 b x yes | 2 b x - no"]);
+        assert_eq!(unrelated.decide(&versions(" | | 3 c x - no")), one(&[Live(0)]));
+        for rows in [" | | 3 c x p no", " | | 3 c x - yes", "1 a x | 1 a x - no | 1 a x p no"] {
+            assert_eq!(unrelated.decide(&versions(rows)), CONVERTED, "{rows}");
         }
+        let varying = merge(&[0], &["1 a x p | 1 a x P", "2 b x q | 2 b x Q"]);
+        assert_eq!(varying.decide(&versions(" | | 3 c x -")), CONVERTED);
+        let constant = merge(&[0], &["1 a x on | 1 a x on", "2 b x on | 2 b x on"]);
+        assert_eq!(constant.decide(&versions(" | | 3 c x on")), CONVERTED);
+        assert_eq!(merge(&[0], &[]).decide(&versions(" | | 3 c x -")), CONVERTED);
     }
 
     #[test]

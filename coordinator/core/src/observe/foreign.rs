@@ -29,6 +29,9 @@ pub struct ForeignLocks {
     /// Why it cannot be verified that nothing was written to the database, if that is so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncounted: Option<String>,
+    /// Why a rollback could not keep later writes, although the engine can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cannot_carry: Option<String>,
     /// What could not be read, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,

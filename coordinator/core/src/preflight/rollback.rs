@@ -141,7 +141,10 @@ fn limits<'a>(
             }
             _ => None,
         });
-        all.extend([uncounted, unwatched, copied].into_iter().flatten().map(|text| (name, text)));
+        let discards = seen.and_then(|seen| seen.cannot_carry.as_ref()).map(|why| {
+            format!("a rollback of database {name} cannot keep later writes, so any write prevents an automatic one: {why}")
+        });
+        all.extend([uncounted, unwatched, copied, discards].into_iter().flatten().map(|text| (name, text)));
     }
     all
 }

@@ -312,8 +312,8 @@ fn what_is_left_follows_from_what_the_restore_did() {
     let unmodified = CarryReport { unmodified: true, ..CarryReport::default() };
     for (report, has_failed_database, is_renamed) in [
         (unmodified, false, false),
-        (losing(&[("tags", 1)]), true, false),
-        (CarryReport::default(), true, true),
+        (CarryReport { kept: 2, ..losing(&[("tags", 1)]) }, true, false),
+        (CarryReport { kept: 0, ..losing(&[("tags", 1)]) }, true, true),
     ] {
         let mut scenario = scenario_with(HALT, &[]);
         finish(&mut scenario, ActionKind::Admit, |_| {

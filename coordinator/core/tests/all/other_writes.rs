@@ -108,10 +108,11 @@ fn check_and_plan_name_the_limits_of_the_automatic_rollback() {
     let limited = ForeignLocks {
         unwatched: vec!["sa".into()],
         uncounted: Some("large".into()),
+        cannot_carry: Some("no grant".into()),
         ..ForeignLocks::default()
     };
     for (on_failure, seen, count) in
-        [("rollback", limited.clone(), 2), ("rollback", ForeignLocks::default(), 0), ("halt", limited, 0)]
+        [("rollback", limited.clone(), 3), ("rollback", ForeignLocks::default(), 0), ("halt", limited, 0)]
     {
         let scenario = site(on_failure, FEATURE);
         let looks: Looks =

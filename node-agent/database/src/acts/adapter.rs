@@ -371,6 +371,9 @@ where
             logins.into_iter().filter(|login| is_admin(login) || kept.contains(login)).collect();
         seen.unwatched = self.uncovered(&found, kept).await?.into_iter().collect();
         seen.uncounted = self.why_uncounted(&found).await?;
+        if let Some(carrier) = self.carrier() {
+            seen.cannot_carry = carrier.may_carry(&found).await.err().map(|refusal| refusal.text);
+        }
         Ok(seen)
     }
 

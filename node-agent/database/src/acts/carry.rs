@@ -1,20 +1,15 @@
-//! A rollback that keeps later writes: the preview, and what the restore does before its swap.
-//!
-//! The preview and the restore do the same in the same restored database. A preview takes its changes back, so the restore finds that
-//! database ready, and users wait only while the changes are found and applied.
+//! What a restore does to keep later writes and to move sequences forward. It finds and tries the changes as a
+//! [preview](super::carry_preview) does.
 
 use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Restoring};
 use crate::{
-    Answer, DatabaseCode, PREVIEW_KEPT, Refusal,
+    Answer, DatabaseCode, Refusal,
     backup::{manifest::BackupVerification, set::BackupSet},
     carry::{
-        Catalog, Positions, Preview, Source, Store, Writer,
-        apply::Application,
-        changes::{Changes, Written},
-        record::Record,
+        Catalog, Positions, Source, Store, Writer, apply::Application, changes::Changes, record::Record,
     },
     lockout::sessions::Sessions as _,
-    shared::{blocking, fingerprint, purpose::Purpose},
+    shared::{fingerprint, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -32,11 +27,8 @@ const DECIDED: &str = "restore-decided";
 /// The `act` of the audit row that says, with a token, that this attempt's restored database no longer equals the backup.
 const ALTERED: &str = "restore-altered";
 
-/// Where the live database's sequences stood at each attempt of the restore.
-const POSITIONS: &str = "positions.json";
-
-/// Whether the preview's database was restored from the server's copy, and not from a dump.
-const FROM_COPY: &str = "from-copy.json";
+/// Where the live database's sequences stood at each attempt of the restore. It also tells a preview that the restore has begun.
+pub(super) const POSITIONS: &str = "positions.json";
 
 /// What an engine needs to keep later writes. `F` is how it finds its database.
 #[async_trait]
@@ -66,6 +58,11 @@ pub trait Carrier<F>: Send + Sync {
         Ok(())
     }
 
+    /// Refuses if this login or database does not allow it.
+    async fn may_carry(&self, _found: &F) -> Answer<()> {
+        Ok(())
+    }
+
     /// Of the live database.
     async fn positions(&self, found: &F) -> Answer<Positions>;
 }
@@ -77,7 +74,7 @@ pub struct Later {
     pub positions: Vec<Positions>,
     /// The database to swap in: the backup with the later writes.
     pub carried: Option<String>,
-    /// What [`Later::apply`] writes into a backup that was loaded in place.
+    /// What `apply_pending` writes into a backup that was loaded in place.
     pending: Option<(Store, Changes, Catalog)>,
     /// Whether the live database stays as it is.
     pub(super) is_unmodified: bool,
@@ -86,12 +83,6 @@ pub struct Later {
 impl Later {
     pub const fn is_pending(&self) -> bool {
         self.pending.is_some()
-    }
-
-    pub async fn apply(&self, writer: &mut dyn Writer) -> Answer<()> {
-        let Some((store, changes, catalog)) = &self.pending else { return Ok(()) };
-        Application::new(store, changes, catalog)?.apply(writer).await?;
-        writer.commit().await
     }
 }
 
@@ -121,139 +112,6 @@ where
             .unwrap_or_default()
     }
 
-    pub(super) async fn preview_later_writes(&self, set: &BackupSet, digest: &str) -> Answer<CarryReport> {
-        let store = Store::of(&set.directory);
-        let _lock = store.lock().await?;
-        let found = self.find_answering(Purpose::Restore).await?.0;
-        let previewed = async {
-            let (changes, catalog) = self.find_changes(&found, set, digest, false).await?;
-            let Some(catalog) = catalog else { return Ok(changes.report) };
-            self.try_changes(&found, set, (&changes, &catalog), |_| false).await
-        };
-        let report = Box::pin(previewed).await;
-        Changes::remove(&store)?;
-        if report.is_err() {
-            self.remove_preview(&found, set).await?;
-        }
-        report
-    }
-
-    /// With the catalog of the preview's database, unless that was not needed.
-    async fn find_changes(
-        &self,
-        found: &Found<Self>,
-        set: &BackupSet,
-        digest: &str,
-        is_locked: bool,
-    ) -> Answer<(Changes, Option<Catalog>)> {
-        let (carrier, store) = (self.carries()?, Store::of(&set.directory));
-        let record = Record::expected(&store, digest)?;
-        let mut restored = None;
-        // The live database is read again after a restore, which may take hours, so that no snapshot lasts that long.
-        loop {
-            let schema = self.schema_now(found, &record).await?;
-            let mut live = carrier.read_tables(found, &self.spec.name).await?;
-            if record.unmodified && schema == record.schema && record.has_same_tables(&live) {
-                return Ok((Changes::none(CarryReport { unmodified: true, ..CarryReport::default() }), None));
-            }
-            if restored.is_none() && self.is_preview_ready(found, set).await? {
-                restored = Some(carrier.preview_name(found, set));
-            }
-            let written = Written::find(&record, &store, &mut live, &schema, is_locked).await?;
-            match &restored {
-                _ if written.is_empty() => return Ok((Changes::none(written.report), None)),
-                Some(name) => {
-                    let mut backup = carrier.read_tables(found, name).await?;
-                    return Ok((
-                        written
-                            .changes(&store, (&mut backup, store.get(FROM_COPY)? == Some(true)), &mut live)
-                            .await?,
-                        Some(backup.catalog),
-                    ));
-                }
-                None => {
-                    drop(live);
-                    restored = Some(self.make_preview(found, set).await?);
-                }
-            }
-        }
-    }
-
-    async fn is_preview_ready(&self, found: &Found<Self>, set: &BackupSet) -> Answer<bool> {
-        let Some((Preview::Ready(stamp), age)) = Store::of(&set.directory).preview()? else {
-            return Ok(false);
-        };
-        let carrier = self.carries()?;
-        Ok(age < PREVIEW_KEPT
-            && stamp == carrier.preview_stamp(found, &carrier.preview_name(found, set)).await?)
-    }
-
-    /// Returns its name.
-    async fn make_preview(&self, found: &Found<Self>, set: &BackupSet) -> Answer<String> {
-        let (carrier, store) = (self.carries()?, Store::of(&set.directory));
-        let name = carrier.preview_name(found, set);
-        store.set_preview(Some(Preview::Unfinished))?;
-        with_dump(set, |set| {
-            let (name, store) = (&name, &store);
-            async move {
-                carrier.drop_preview(found, name).await?;
-                let proof = set.proven_in(set.manifest.rollout)?;
-                store.put(FROM_COPY, &set.manifest.copy().is_some())?;
-                let checked = set.clone();
-                blocking(move || checked.verify()).await?;
-                carrier.restore_preview(found, &set, proof).await
-            }
-        })
-        .await?;
-        Ok(name)
-    }
-
-    /// Applies the changes in the preview's database. They stay if `commits` says so of the result.
-    async fn try_changes(
-        &self,
-        found: &Found<Self>,
-        set: &BackupSet,
-        (changes, catalog): (&Changes, &Catalog),
-        commits: impl FnOnce(&CarryReport) -> bool,
-    ) -> Answer<CarryReport> {
-        let (carrier, store) = (self.carries()?, Store::of(&set.directory));
-        let name = carrier.preview_name(found, set);
-        store.set_preview(Some(Preview::Unfinished))?;
-        let mut writer = carrier.write_tables(found, &name).await?;
-        let report = Application::new(&store, changes, catalog)?.apply(&mut *writer).await?;
-        if commits(&report) {
-            writer.commit().await?;
-            store.set_preview(Some(Preview::Taken))?;
-        } else {
-            writer.undo().await?;
-            store.set_preview(Some(Preview::Ready(carrier.preview_stamp(found, &name).await?)))?;
-        }
-        Ok(report)
-    }
-
-    pub(super) async fn remove_preview(&self, found: &Found<Self>, set: &BackupSet) -> Answer<()> {
-        let store = Store::of(&set.directory);
-        if let (Some(carrier), Some(_)) = (self.carrier(), store.preview()?) {
-            carrier.drop_preview(found, &carrier.preview_name(found, set)).await?;
-            store.set_preview(None)?;
-        }
-        Ok(())
-    }
-
-    /// Drops the preview's database unless a rollback may still use it. With `even_if_fresh` none will.
-    pub(super) async fn expire_preview(&self, set: &BackupSet, even_if_fresh: bool) -> Answer<()> {
-        let store = Store::of(&set.directory);
-        if store.preview()?.is_none() {
-            return Ok(());
-        }
-        let _lock = store.lock().await?;
-        match store.preview()? {
-            Some((Preview::Ready(_), age)) if age < PREVIEW_KEPT && !even_if_fresh => Ok(()),
-            Some((Preview::Taken, _)) if !even_if_fresh => Ok(()),
-            _ => self.remove_preview(&self.find_renamed(Purpose::Restore).await?.0, set).await,
-        }
-    }
-
     /// What this restore adds to the backup.
     pub(super) async fn later(&self, work: &Work, found: &Found<Self>, set: &BackupSet) -> Answer<Later> {
         let Some(carrier) = self.carrier().filter(|_| work.inputs.contains_key(GOES_BACK)) else {
@@ -264,7 +122,7 @@ where
         let consent = input(StepValue::Carry).map(|json| serde_json::from_str(json).unwrap_or_default());
         let (decided, mut later) = match (consent, self.decided(work, found).await?) {
             (None, _) => Default::default(),
-            (Some(_), Some(decided)) => (decided.clone(), self.repeat(found, set, &decided).await?),
+            (Some(_), Some(decided)) => self.repeat(found, set, decided).await?,
             (Some(consent), None) => {
                 self.prove_quiet(found, None, found.session().finish_logins(&self.spec.name).await?).await?;
                 let digest = input(StepValue::Recorded).map_or("", String::as_str);
@@ -290,7 +148,7 @@ where
         later.positions = store.get(POSITIONS).ok().flatten().unwrap_or_default();
         later.positions.push(self.or_warn(carrier.positions(found).await, "cannot read the live sequences"));
         self.or_warn(store.put(POSITIONS, &later.positions), "cannot note the live sequences");
-        self.audit(work, DECIDED, &serde_json::json!(decided).to_string()).await?;
+        self.note_decided(work, &decided).await?;
         if later.carried.is_some() || later.is_unmodified {
             self.note_altered(work).await?;
         }
@@ -330,6 +188,8 @@ where
         consent: &Consent,
     ) -> Answer<(CarryReport, Later)> {
         let carrier = self.carries()?;
+        // Without them the old release would give the carried rows' numbers out again.
+        carrier.positions(found).await?;
         let in_place = carrier.restores_in_place(found).await?;
         let commits = |report: &CarryReport| !in_place && consent.exceeded_by(report).is_none();
         let report = self.try_changes(found, set, (&changes, &catalog), commits).await?;
@@ -341,17 +201,40 @@ where
         Ok((report, later))
     }
 
+    /// Writes the later changes into a backup that was loaded in place. The step reports what has really been kept there.
+    pub(crate) async fn apply_pending(
+        &self,
+        work: &Work,
+        later: &Later,
+        writer: &mut dyn Writer,
+    ) -> Answer<()> {
+        let Some((store, changes, catalog)) = &later.pending else { return Ok(()) };
+        let report = Application::new(store, changes, catalog)?.apply(writer).await?;
+        writer.commit().await?;
+        self.note_decided(work, &Decided { report: report.shortened(TEXT_MAX), has_changes: true }).await
+    }
+
+    async fn note_decided(&self, work: &Work, decided: &Decided) -> Answer<()> {
+        self.audit(work, DECIDED, &serde_json::json!(decided).to_string()).await
+    }
+
     /// Carries what an earlier attempt has decided on.
-    async fn repeat(&self, found: &Found<Self>, set: &BackupSet, decided: &Decided) -> Answer<Later> {
+    async fn repeat(
+        &self,
+        found: &Found<Self>,
+        set: &BackupSet,
+        decided: Decided,
+    ) -> Answer<(Decided, Later)> {
         if !decided.has_changes {
             let report: CarryReport = serde_json::from_str(&decided.report).unwrap_or_default();
-            return Ok(Later { is_unmodified: report.unmodified, ..Later::default() });
+            return Ok((decided, Later { is_unmodified: report.unmodified, ..Later::default() }));
         }
         let changes = Changes::stored(&Store::of(&set.directory))?;
         let name = self.make_preview(found, set).await?;
         let catalog = self.carries()?.read_tables(found, &name).await?.catalog;
         let accepted = Consent { all: true, ..Consent::default() };
-        Ok(Box::pin(self.carry(found, set, (changes, catalog), &accepted)).await?.1)
+        let (report, later) = Box::pin(self.carry(found, set, (changes, catalog), &accepted)).await?;
+        Ok((Decided { report: report.shortened(TEXT_MAX), ..decided }, later))
     }
 
     async fn decided(&self, work: &Work, found: &Found<Self>) -> Answer<Option<Decided>> {

@@ -5,6 +5,7 @@ mod adapter;
 mod admit;
 mod backup;
 mod carry;
+mod carry_preview;
 mod carry_record;
 mod close;
 mod lock_out;

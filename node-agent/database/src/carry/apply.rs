@@ -192,6 +192,9 @@ impl<'c> Application<'c> {
         for round in 1.. {
             let (mut failed, mut reason) = (self.write(writer).await?, Reason::Rejected);
             if failed.is_empty() {
+                failed = self.check_tables(writer).await?;
+            }
+            if failed.is_empty() {
                 (failed, reason) = (self.check_references(writer).await?, Reason::Reference);
             }
             if failed.is_empty() {
@@ -259,6 +262,17 @@ impl<'c> Application<'c> {
             }
         }
         Ok(failed)
+    }
+
+    /// Such a check does not tell which row is at fault.
+    async fn check_tables(&self, writer: &mut dyn Writer) -> Answer<Failed> {
+        let mut unsound = Failed::new();
+        for (at, target) in self.targets.iter().enumerate() {
+            if !writer.is_sound(&target.old.table).await? {
+                unsound.push((at, 0, 0));
+            }
+        }
+        self.all_of_their_tables(unsound)
     }
 
     /// Only what the changes have touched is checked: the backup may have had orphans all along.

@@ -236,7 +236,10 @@ impl Comparison {
                 |bucket: &u64| (bucket.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32).is_multiple_of(step);
             let some = Vec::from_iter((0..BUCKETS).filter(scattered));
             let sample = if step < 2 { Buckets::All } else { Buckets::Among(&some) };
-            backup.fetch(old, &sample, &[], (store, OF_BACKUP)).await?;
+            let dropped = old.table.shape.columns.iter().filter(|column| !old.columns.contains(column));
+            let columns = old.columns.iter().chain(dropped).cloned().collect();
+            let whole = Compared { table: old.table.clone(), columns, key: old.key.clone() };
+            backup.fetch(&whole, &sample, &[], (store, OF_BACKUP)).await?;
             join(store, [OF_BACKUP, &self.migrated], &sample, |_, [backup, migrated]| {
                 self.merge.sample(&versions(&backup, &migrated, &[]));
                 Ok(())

@@ -108,6 +108,11 @@ pub trait Writer: Send {
     /// How many rows a statement has written or selected; none if the server rejects its values.
     async fn run(&mut self, table: &Relation, statement: &str) -> Answer<Option<u64>>;
 
+    /// Whether the table meets the constraints that were not checked when its rows were written, foreign keys apart.
+    async fn is_sound(&mut self, _table: &Relation) -> Answer<bool> {
+        Ok(true)
+    }
+
     /// Takes back all that was written.
     async fn undo(&mut self) -> Answer<()>;
 

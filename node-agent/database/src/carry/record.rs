@@ -15,9 +15,10 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Changed tables are read, the smallest first, up to this size and for this time. The unlock has five minutes.
+/// Changed tables are read, the smallest first, up to this size and for this time. `longest_outage = "auto"` allows 90 s more
+/// than its forecast, which does not include this.
 const RECORDED_MAX: u64 = 2 << 30;
-const RECORDING_LIMIT: Duration = Duration::from_secs(120);
+const RECORDING_LIMIT: Duration = Duration::from_secs(45);
 
 const BEFORE: &str = "before.json";
 const RECORD: &str = "record.json";
@@ -81,6 +82,9 @@ impl Record {
                 {
                     read.and_then(|()| file.finish(true))?;
                     rows = Some(store.digest(&name)?);
+                } else {
+                    drop(file);
+                    store.remove(&name)?;
                 }
             }
             tables.push(RecordedTable { pairing, rows });

@@ -203,9 +203,8 @@ impl MariaDb {
         }
         if later.is_pending() {
             drop_programs(&inside, live).await?;
-            later
-                .apply(&mut TableWriter::begin(self.inside(found, live, Purpose::Restore).await?).await?)
-                .await?;
+            let mut writer = TableWriter::begin(self.inside(found, live, Purpose::Restore).await?).await?;
+            self.apply_pending(work, later, &mut writer).await?;
             self.load(found, &set.directory, &FILES[1..], live, ActingAs::Dumped).await?;
         }
         for statement in statements {

@@ -261,12 +261,9 @@ impl Carrier<ConnectedServers> for Postgres {
         set: &BackupSet,
         proof: BackupVerification,
     ) -> Answer<()> {
-        if timescale::is_in(&set.manifest.make) {
-            return Err(DatabaseCode::Unsupported.refuse("rows cannot be copied into TimescaleDB's chunks"));
-        }
+        self.may_carry(found).await?;
         let (name, login) = (self.preview_name(found, set), &found.login);
         let server = ServerSession::open(&found.primary.instance, login, Purpose::Restore).await?.session;
-        writer::may_skip_triggers(&server, &login.user).await?;
         self.restore_aside(found, &server, (set, proof), &name).await?;
         if set.manifest.copy().is_none() {
             self.analyze(found, &name).await;
@@ -283,6 +280,14 @@ impl Carrier<ConnectedServers> for Postgres {
     async fn drop_preview(&self, found: &ConnectedServers, name: &str) -> Answer<()> {
         let server = ServerSession::open(&found.primary.instance, &found.login, Purpose::Restore).await?;
         drop_database(&server.session, name).await
+    }
+
+    async fn may_carry(&self, found: &ConnectedServers) -> Answer<()> {
+        let session = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        if timescale::noted(&session).await?.is_some() {
+            return Err(DatabaseCode::Unsupported.refuse("rows cannot be copied into TimescaleDB's chunks"));
+        }
+        writer::may_skip_triggers(&session, &found.login.user).await
     }
 
     async fn positions(&self, found: &ConnectedServers) -> Answer<Positions> {

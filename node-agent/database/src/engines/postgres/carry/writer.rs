@@ -11,7 +11,7 @@ use crate::{
     trial::random,
 };
 use async_trait::async_trait;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The statement and its answer pass through a table of the administrator's, so that it reads nothing that the owner can alter.
 const SETUP: &str = "
@@ -59,8 +59,8 @@ const SWITCHES: &str = "
 
 /// A trigger checks these, so they are checked by building their indexes again.
 const DEFERRABLE: &str = "
-    select coalesce(pg_partition_root(i.indrelid), i.indrelid)::oid::text, format('reindex index %s', i.indexrelid::regclass)
-    from pg_index i join pg_class c on c.oid = i.indexrelid where not i.indimmediate and c.relkind = 'i'";
+    select format('reindex index %s', i.indexrelid::regclass) from pg_index i join pg_class c on c.oid = i.indexrelid
+    where not i.indimmediate and c.relkind = 'i' and coalesce(pg_partition_root(i.indrelid), i.indrelid)::oid::text = $1";
 
 pub(super) struct TableWriter {
     session: PostgresSession,
@@ -68,8 +68,6 @@ pub(super) struct TableWriter {
     schema: String,
     /// By role.
     views: BTreeMap<String, String>,
-    /// The ids of the tables that were used.
-    tables: BTreeSet<String>,
     switch_on: Vec<String>,
 }
 
@@ -100,7 +98,7 @@ impl TableWriter {
             switch_on.push(on);
         }
         session.run(&format!("{}; savepoint attempt", statements.join("; "))).await?;
-        Ok(Self { session, schema, views: BTreeMap::new(), tables: BTreeSet::new(), switch_on })
+        Ok(Self { session, schema, views: BTreeMap::new(), switch_on })
     }
 }
 
@@ -114,12 +112,20 @@ impl Writer for TableWriter {
             session.run(&setup.replace("{role}", &sql::name(&table.role))).await?;
             self.views.insert(table.role.clone(), view);
         }
-        self.tables.insert(table.shape.id.clone());
         session
             .rows(&format!("update {schema}.job set statement = $1, answer = null"), &[&statement])
             .await?;
         session.run(&format!("refresh materialized view {}", self.views[&table.role])).await?;
         Ok(session.value(&format!("select answer::text from {schema}.job"), &[]).await?.parse().ok())
+    }
+
+    async fn is_sound(&mut self, table: &Relation) -> Answer<bool> {
+        for check in self.session.column(DEFERRABLE, &[&table.shape.id]).await? {
+            if self.session.try_run(&format!("savepoint sound; {check}")).await?.is_err() {
+                return self.session.run("rollback to savepoint sound").await.map(|()| false);
+            }
+        }
+        Ok(true)
     }
 
     async fn undo(&mut self) -> Answer<()> {
@@ -128,10 +134,7 @@ impl Writer for TableWriter {
     }
 
     async fn commit(&mut self) -> Answer<()> {
-        let deferrable = self.session.texts(DEFERRABLE).await?.into_iter();
-        let mut statements =
-            Vec::from_iter(deferrable.filter(|[id, _]| self.tables.contains(id)).map(|[_, check]| check));
-        statements.append(&mut self.switch_on);
+        let mut statements = std::mem::take(&mut self.switch_on);
         statements.push(format!("drop schema {} cascade", self.schema));
         self.session.run(&statements.join("; ")).await?;
         self.session.commit().await
