@@ -106,6 +106,7 @@ impl Oracle {
                 {
                     let read = outputs.get(&StepValue::SchemaFound.of(&a.database)).cloned();
                     if read.as_deref() == Some(super::drive::BEFORE) {
+                        self.upgrades_done.remove(&a.database);
                         self.renewed.remove(&a.database);
                         self.back.insert(a.database.clone());
                     }
