@@ -56,6 +56,7 @@ impl Shape {
             }
             Story::Alone => "on_failure = \"rollback\"\nlongest_outage = \"12s\"".to_owned(),
             Story::Packages if self.witness => "on_failure = \"rollback\"".to_owned(),
+            Story::Rollback if self.tool == Tool::Resumes => "on_failure = \"rollback\"".to_owned(),
             _ => "on_failure = \"halt\"".to_owned(),
         };
         let mut text = SAMPLE

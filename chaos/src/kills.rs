@@ -1,9 +1,9 @@
 //! Kill everywhere: one uneventful rollout tells how many entries and effects there are; then it is played again and
 //! again, each time with one process killed, or one machine without power, at one of those places. Whatever was turned
-//! must end as it was, and the rollout must be completed.
+//! must end as it was, and the rollout must be completed, unless its story takes it back.
 //!
-//! A stride leaves places out, but none of these: the leader is killed around every kind of step, and the upgrader is lost
-//! before, during and after the work of the vendor's tool.
+//! A stride leaves places out, but none of these: the leader is killed around every kind of step, the agent on both sides of each
+//! unlock and restore, and the upgrader is lost before, during and after the work of the vendor's tool.
 
 use crate::{
     fault::Victim,
@@ -11,9 +11,10 @@ use crate::{
     pool::play_each,
     report::Report,
     run::{Ask, run},
+    story::Story,
     tier::Tier,
 };
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 #[derive(Debug, Default)]
 pub struct Figures {
@@ -22,13 +23,15 @@ pub struct Figures {
     pub effects: u64,
     pub kinds: usize,
     pub runs: usize,
+    /// What the rollout goes through if nobody is killed.
+    pub paths: Vec<String>,
     /// What differs from how it was, or did not hold.
     pub differences: Vec<String>,
 }
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { entries, effects, kinds: _, runs, differences } = self;
+        let Self { entries, effects, runs, differences, .. } = self;
         writeln!(
             f,
             "log entries {entries}, effects {effects}: killed and without power at each entry (leader, worker)"
@@ -48,12 +51,18 @@ fn play(seed: u64, plot: Plot) -> Result<Report, String> {
 }
 
 fn wrong(plot: Plot, report: Result<Report, String>) -> Option<String> {
+    let has_ended = |report: &Report| {
+        report.is_completed()
+            || (Story::of(report.seed) == Story::Rollback && report.outcome.as_deref() == Some("Restored"))
+    };
     match report {
         Err(error) => Some(format!("{plot:?}: {error}")),
-        Ok(report) if plot != Plot::Quiet && report.faults.is_empty() => {
+        Ok(report)
+            if plot != Plot::Quiet && report.faults.iter().all(|fault| fault.starts_with("person")) =>
+        {
             Some(format!("{plot:?}: it struck nobody"))
         }
-        Ok(report) if report.is_good() && report.differences.is_empty() && report.is_completed() => None,
+        Ok(report) if report.is_good() && report.differences.is_empty() && has_ended(&report) => None,
         Ok(report) => Some(format!(
             "{plot:?}: {:?}, differs {:?}, broken {:?}, stuck {:?}",
             report.outcome, report.differences, report.broken, report.stuck
@@ -65,12 +74,13 @@ fn wrong(plot: Plot, report: Result<Report, String>) -> Option<String> {
 pub fn kill_everywhere(seed: u64, stride: u64) -> Figures {
     let quiet = play(seed, Plot::Quiet);
     let mut figures = Figures { runs: 1, ..Figures::default() };
-    let (first, last, turns) = match &quiet {
+    let (first, last, turns, data_effects) = match &quiet {
         Ok(report) => {
             (figures.entries, figures.effects) = (report.last_entry - report.first_entry, report.effects);
-            (report.first_entry, report.last_entry, report.turns.clone())
+            figures.paths.clone_from(&report.paths);
+            (report.first_entry, report.last_entry, report.turns.clone(), report.data_effects.clone())
         }
-        Err(_) => (0, 0, Vec::new()),
+        Err(_) => Default::default(),
     };
     figures.kinds = turns.len();
     if let Some(wrong) = wrong(Plot::Quiet, quiet) {
@@ -86,7 +96,8 @@ pub fn kill_everywhere(seed: u64, stride: u64) -> Figures {
             Plot::PowerAtIndex(index, Victim::Worker),
         ]
     });
-    let at_effect = (1..=figures.effects).step_by(step).flat_map(|number| {
+    let effects = BTreeSet::from_iter((1..=figures.effects).step_by(step).chain(data_effects));
+    let at_effect = effects.into_iter().flat_map(|number| {
         [Side::Before, Side::After]
             .into_iter()
             .flat_map(move |side| [Plot::KillAtEffect(number, side), Plot::PowerAtEffect(number, side)])

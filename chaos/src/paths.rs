@@ -133,6 +133,18 @@ pub enum Path {
     Reinstated,
     #[strum(serialize = "release switched while the migration ran")]
     SwitchedEarly,
+    #[strum(serialize = "migration recorded at the unlock")]
+    Recorded,
+    #[strum(serialize = "later writes kept by a restore")]
+    Kept,
+    #[strum(serialize = "restore refused, then consent given")]
+    Consented,
+    #[strum(serialize = "restore refused, then reinstated by the policy")]
+    RefusedAndReinstated,
+    #[strum(serialize = "rollback given up by a person")]
+    GivenUp,
+    #[strum(serialize = "recorded writes discarded by restore")]
+    Discarded,
 }
 
 impl Path {
@@ -237,6 +249,21 @@ impl Evidence<'_> {
                 self.events("automatic rollback begins") > 0
                     && self.events("restore by") == 0
                     && self.bed.people.outcome() == Some(Outcome::Restored)
+            }
+            Path::Recorded => self.fact(|fact| *fact == Fact::Recorded),
+            Path::Kept => self.fact(|fact| matches!(fact, Fact::Carried { .. })),
+            Path::Consented => self.fact(|fact| *fact == Fact::RestoreRefused) && self.took(Path::Kept),
+            Path::RefusedAndReinstated => {
+                self.fact(|fact| *fact == Fact::RestoreRefused)
+                    && self.took(Path::Reinstated)
+                    && !self.took(Path::GivenUp)
+            }
+            Path::GivenUp => self.deed("gives up", "applied") && self.took(Path::Reinstated),
+            Path::Discarded => {
+                self.deed("restores", "applied")
+                    && self.took(Path::Recorded)
+                    && self.took(Path::Restored)
+                    && !self.took(Path::Kept)
             }
             Path::SwitchedEarly => self.switched_early(),
             Path::StayEnded => self.fact(|fact| *fact == Fact::StayEnded),

@@ -33,8 +33,10 @@ pub enum Order {
     Pause,
     Resume,
     Abort,
-    /// Go back to the backup.
+    /// Go back to the backup, and keep later writes.
     Rollback,
+    /// The same, and discard them.
+    Restore,
     Retry(u32),
     /// Start the same plan a second time.
     ApplyAgain,
@@ -64,7 +66,20 @@ pub enum Wish {
     RestoreFirst,
     /// To go back past the point of no return, and how many rows may be lost by it.
     Restore(Option<u64>),
+    /// To lose the rows of the new table by that, as its preview has shown.
+    LoseNewTable,
+    /// To lose any later write by it, as its preview has shown.
+    LoseAll,
     Exclude,
+}
+
+/// What the operator does the first time that a rollback waits for consent, and can be given up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Reaction {
+    #[default]
+    Consent,
+    GiveUp,
+    Discard,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,6 +104,7 @@ struct Inner {
     settling: bool,
     eager: bool,
     hasty: bool,
+    reaction: Reaction,
     outcome: Option<Outcome>,
     waits: Vec<Wait>,
     deeds: Vec<Deed>,
@@ -122,6 +138,15 @@ impl People {
     /// The operator tries to start the plan before it is approved; the approver takes her time.
     pub fn be_hasty(&self) {
         self.lock().hasty = true;
+    }
+
+    /// Lets the seed's number decide what the operator does when a rollback waits for consent.
+    pub fn react_by(&self, seed: u64) {
+        self.lock().reaction = match seed / 5 % 4 {
+            0 => Reaction::Consent,
+            1 => Reaction::Discard,
+            _ => Reaction::GiveUp,
+        };
     }
 
     /// How it ended, as far as people know.

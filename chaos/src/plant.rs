@@ -111,6 +111,10 @@ pub enum Planted {
     BaselineLate,
     /// The adapter takes it that nobody writes during the lockout.
     AdmittedUnwatched,
+    /// The core lets an automatic rollback lose whatever has no place in the old schema.
+    ConsentAssumed,
+    /// The core does not tell the restore to keep later writes, although the preview has promised it.
+    CarryForgotten,
 }
 
 impl Planted {
@@ -141,9 +145,11 @@ impl Planted {
             Planted::ProofUnread => Story::Product(Product::Alfresco),
             Planted::StayUntold => Story::Stay,
             Planted::AbsentAwaited => Story::Alone,
-            Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
-                Story::Unattended
-            }
+            Planted::WorkersUncounted
+            | Planted::BaselineLate
+            | Planted::AdmittedUnwatched
+            | Planted::ConsentAssumed => Story::Unattended,
+            Planted::CarryForgotten => Story::Rollback,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Story::Failover
             }
@@ -197,9 +203,11 @@ impl Planted {
             Planted::ProofUnread => Name::BackupBefore,
             Planted::StayUntold => Name::ChangesReverted,
             Planted::AbsentAwaited => Name::ServedAgain,
-            Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
-                Name::NoWriteLost
-            }
+            Planted::WorkersUncounted
+            | Planted::BaselineLate
+            | Planted::AdmittedUnwatched
+            | Planted::ConsentAssumed
+            | Planted::CarryForgotten => Name::NoWriteLost,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Name::SurvivesFailover
             }

@@ -42,6 +42,8 @@ pub struct Report {
     pub differences: Vec<String>,
     /// Effects that were begun.
     pub effects: u64,
+    /// The numbers of the unlocks and restores among them.
+    pub data_effects: Vec<u64>,
     /// The entry that started the rollout.
     pub first_entry: u64,
     /// The last entry.
@@ -76,6 +78,7 @@ impl Report {
             "paths": self.paths,
             "differences": self.differences,
             "effects": self.effects,
+            "data_effects": self.data_effects,
             "first_entry": self.first_entry,
             "last_entry": self.last_entry,
             "turns": self.turns,
@@ -104,6 +107,7 @@ impl Report {
             paths: texts("paths")?,
             differences: texts("differences")?,
             effects: value.get("effects")?.as_u64()?,
+            data_effects: value.get("data_effects")?.as_array()?.iter().filter_map(Value::as_u64).collect(),
             first_entry: value.get("first_entry")?.as_u64()?,
             last_entry: value.get("last_entry")?.as_u64()?,
             turns: value.get("turns")?.as_array()?.iter().filter_map(turn).collect(),
@@ -132,6 +136,7 @@ mod tests {
             paths: vec!["completed".into()],
             differences: vec!["the door".into()],
             effects: 3,
+            data_effects: vec![2],
             first_entry: 9,
             last_entry: 44,
             turns: vec![(10, 12), (12, 13)],

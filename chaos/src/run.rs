@@ -14,10 +14,10 @@ use crate::{
     tier::Tier,
     trace::Trace,
     watch::{Seen, Watch},
-    world::{Replicas, Shared, World},
+    world::{Fact, Replicas, Shared, World},
 };
 use lockkeeper_coordinator::raft::Tuning;
-use lockkeeper_core::plan::Step;
+use lockkeeper_core::plan::{ActionKind, Step};
 use std::{cell::RefCell, collections::BTreeSet, sync::Once};
 
 /// A rollout must have begun by then: nothing has gone wrong yet.
@@ -101,6 +101,7 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
     let world = Shared::new(world);
     let latency_max = schedule.latency_max;
     let bed = Bed::new(Make { seed: ask.seed, cluster, tuning, world, latency_max, tier: ask.tier });
+    bed.people.react_by(ask.seed);
     let mut run = Run {
         bed,
         invariants: Invariants::default(),
@@ -336,6 +337,7 @@ impl Run {
             paths: paths.into_iter().map(|path| path.as_str().to_owned()).collect(),
             differences,
             effects,
+            data_effects: data_effects(&self.bed.world.lock()),
             first_entry: first_entry(&self.bed.watch),
             last_entry: self.bed.watch.newest().map_or(0, |state| state.applied.0),
             turns: turns(&self.bed),
@@ -343,12 +345,20 @@ impl Run {
     }
 }
 
+fn data_effects(world: &World) -> Vec<u64> {
+    let begun = world.books.lines().iter().filter(|line| line.fact == Fact::Begun).flat_map(|line| &line.by);
+    let wanted = (1..)
+        .zip(begun)
+        .filter(|(_, by)| matches!(by.kind, ActionKind::Unlock | ActionKind::RestoreDatabase));
+    wanted.map(|(number, _)| number).collect()
+}
+
 /// The entries that handed out and ended the first step of each kind.
 fn turns(bed: &Bed) -> Vec<(u64, u64)> {
     let Some((plan, _)) = bed.people.approved() else { return Vec::new() };
     let seen = bed.watch.since(0);
     let mut kinds = BTreeSet::new();
-    let firsts = plan.steps.iter().filter(|step| kinds.insert(step.action.kind()));
+    let firsts = plan.steps.iter().chain(&plan.restore).filter(|step| kinds.insert(step.action.kind()));
     let turn = |first: &Step| {
         let told = seen.iter().filter_map(|observation| match observation.seen {
             Seen::Event { index, step, .. } if step == Some(first.id) => Some(index.0),

@@ -36,11 +36,13 @@ pub enum Story {
     Alone,
     /// An upgrade of packages, which the other members install while the migration runs.
     Packages,
+    /// An upgrade that an operator takes back while users write.
+    Rollback,
 }
 
 impl Story {
     /// Every story, in the order of their seeds.
-    pub const ALL: [Story; 15] = [
+    pub const ALL: [Story; 16] = [
         Story::Upgrade,
         Story::Restart,
         Story::Ladder,
@@ -56,6 +58,7 @@ impl Story {
         Story::Unattended,
         Story::Alone,
         Story::Packages,
+        Story::Rollback,
     ];
 
     pub fn of(seed: u64) -> Self {
@@ -82,7 +85,8 @@ impl Story {
             | Story::Failover
             | Story::Unattended
             | Story::Alone
-            | Story::Packages => NEW.0,
+            | Story::Packages
+            | Story::Rollback => NEW.0,
         }
     }
 
@@ -100,7 +104,8 @@ impl Story {
             | Story::Failover
             | Story::Unattended
             | Story::Alone
-            | Story::Packages => self.target(),
+            | Story::Packages
+            | Story::Rollback => self.target(),
         }
     }
 
@@ -118,7 +123,8 @@ impl Story {
             | Story::Failover
             | Story::Unattended
             | Story::Alone
-            | Story::Packages => Strategy::Offline,
+            | Story::Packages
+            | Story::Rollback => Strategy::Offline,
         }
     }
 }

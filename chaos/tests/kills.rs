@@ -1,6 +1,6 @@
 //! Kills at every log entry and on both sides of every effect; nothing may differ afterwards.
 
-use lockkeeper_chaos::{kills::kill_everywhere, product::Product, report::show, story::Story};
+use lockkeeper_chaos::{kills::kill_everywhere, paths::Path, product::Product, report::show, story::Story};
 
 /// Two rollouts: one whose tool is all or nothing, one whose tool goes on with a half-done schema.
 const SEEDS: [u64; 2] = [1, 2];
@@ -23,6 +23,18 @@ fn a_kill_in_a_products_rollout_leaves_nothing_turned() {
     }
     show("kills in products' rollouts", &text);
     assert!(differences.is_empty(), "{differences:#?}");
+}
+
+#[test]
+fn a_kill_in_a_rollback_loses_no_write() {
+    for (number, path) in
+        [(3, Path::Kept), (21, Path::Consented), (4, Path::RefusedAndReinstated), (11, Path::GivenUp)]
+    {
+        let figures = kill_everywhere(Story::Rollback.before() + number, STRIDE);
+        show(&format!("kills in a rollback, {path:?}"), &figures.to_string());
+        assert!(figures.paths.iter().any(|taken| taken == path.as_str()), "{path:?}: {:?}", figures.paths);
+        assert!(figures.differences.is_empty(), "{figures}");
+    }
 }
 
 #[test]

@@ -17,7 +17,7 @@ const SEEDS: u64 = 3_700 - STORIES.len() as u64 * STORY_SEEDS;
 const TAKEN_MIN: usize = 20;
 
 /// A path that no seed takes is not tested, whatever the oracles say. Those of stores and votes are the whole tier's.
-const MUST: [Path; 23] = [
+const MUST: [Path; 24] = [
     Path::FaultInGrant,
     Path::FaultOnMigratingNode,
     Path::LeaderChangedInGrant,
@@ -40,6 +40,7 @@ const MUST: [Path; 23] = [
     Path::TakenTouched,
     Path::TakenFinished,
     Path::RestoredBetween,
+    Path::Recorded,
     Path::Completed,
 ];
 
@@ -66,6 +67,22 @@ fn every_later_story_keeps_every_invariant_and_ends() {
         assert!(table.failed.is_empty(), "seeds {:?} failed, see above", table.failed);
         let taken = table.paths.get(path.as_str()).copied().unwrap_or_default();
         assert!(taken >= short::taken_min(TAKEN_MIN), "{taken} seeds took {path:?}");
+        for path in [Path::Kept, Path::RefusedAndReinstated].iter().filter(|_| story == Story::Unattended) {
+            assert!(table.paths.contains_key(path.as_str()), "no seed took {path:?}");
+        }
+    }
+}
+
+/// These seeds come on top of the 3,700.
+#[test]
+fn a_rollback_loses_only_what_its_preview_named() {
+    let first = Story::Rollback.before() + 1;
+    let table = table(&light((first..first + short::seeds(STORY_SEEDS)).collect(), None), None);
+    show("simulation of rollbacks while users write", &table.to_string());
+    assert!(table.failed.is_empty(), "seeds {:?} failed, see above", table.failed);
+    for path in [Path::Kept, Path::Consented, Path::RefusedAndReinstated, Path::GivenUp, Path::Discarded] {
+        let taken = table.paths.get(path.as_str()).copied().unwrap_or_default();
+        assert!(taken >= short::taken_min(TAKEN_MIN / 4), "{taken} seeds took {path:?}");
     }
 }
 

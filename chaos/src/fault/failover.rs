@@ -18,7 +18,7 @@ const FORWARD: [ActionKind; 10] = [
     ActionKind::Admit,
 ];
 
-const ROLLBACK: [ActionKind; 4] =
+pub(super) const ROLLBACK: [ActionKind; 4] =
     [ActionKind::ProveNoWriters, ActionKind::LockOut, ActionKind::RestoreDatabase, ActionKind::Unlock];
 
 /// Every eighth seed aims at the middle of a migration whose tool could resume, where the schema's version misleads most.

@@ -123,6 +123,7 @@ impl Kind {
             Kind::Person(Order::Resume) => "person resumes",
             Kind::Person(Order::Abort) => "person aborts",
             Kind::Person(Order::Rollback) => "person rolls back",
+            Kind::Person(Order::Restore) => "person restores",
             Kind::Person(Order::Retry(_)) => "person retries",
             Kind::Person(Order::ApplyAgain) => "person applies again",
             Kind::Lost(_, Lost::Power) => "given up, without power",

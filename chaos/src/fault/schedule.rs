@@ -86,7 +86,7 @@ impl Schedule {
             eager: true,
             out_before: None,
             hasty: false,
-            faults: Vec::new(),
+            faults: Vec::from_iter((shape.story == Story::Rollback).then(|| taken_back(seed))),
         }
     }
 
@@ -140,6 +140,12 @@ impl Schedule {
                 faults.truncate(2);
                 faults.push(at_own_step(seed, &[ActionKind::SwitchRelease], lost));
             }
+            Story::Rollback => {
+                faults.truncate(1);
+                let step = *pick(&mut random, &failover::ROLLBACK);
+                let (kind, lasts) = (hard(&mut random), lasts(&mut random, lost));
+                faults.extend([taken_back(seed), Fault { trigger: Trigger::InRollback(step), kind, lasts }]);
+            }
             Story::Stay => faults.extend(in_the_stay(seed, lost)),
             Story::Failover => {
                 // With more, few runs would reach their last steps while faults last.
@@ -161,7 +167,7 @@ impl Schedule {
             snapshot_entries: *pick(&mut random, &[20, 40, 80, 10_000]),
             // Whoever only looks when all is well again leaves nobody out, and has no new backup taken.
             eager: random.random_bool(0.6)
-                || matches!(story, Story::LeftOut | Story::Stay | Story::Failover)
+                || matches!(story, Story::LeftOut | Story::Stay | Story::Failover | Story::Rollback)
                 || spoils(&faults),
             out_before: random.random_bool(0.15).then(|| random.random_range(0..3)),
             hasty: random.random_bool(0.2),
@@ -210,6 +216,12 @@ fn failure(seed: u64, lost: u64) -> Fault {
         },
         _ => Fault { trigger: Trigger::On(ActionKind::Unlock, 0), kind: Kind::Misfortune(500), lasts: 1_500 },
     }
+}
+
+/// The operator goes back as soon as users are let in. It lasts because no order is obeyed once the faults are over.
+fn taken_back(seed: u64) -> Fault {
+    let order = if seed.is_multiple_of(7) { Order::Restore } else { Order::Rollback };
+    Fault { trigger: Trigger::On(ActionKind::Admit, 0), kind: Kind::Person(order), lasts: 3_000 }
 }
 
 /// All members are copied while the database is made ready; their copies wake up at once or when everything is over.

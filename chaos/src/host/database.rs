@@ -8,10 +8,11 @@ use crate::{
 };
 use lockkeeper_agent::host::{Blocked, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    ids::{LogIndex, Token},
+    ids::{DatabaseName, LogIndex, Token},
     plan::{StepValue, action::DatabaseAction},
     rollout::other_writes::OtherWrites,
 };
+use std::collections::BTreeMap;
 
 const OPEN: &str = "open";
 const LOCKED_OUT: &str = "shut";
@@ -24,10 +25,19 @@ fn lockout(world: &World) -> &'static str {
     if world.database.open { OPEN } else { LOCKED_OUT }
 }
 
+/// Counts from the baseline in the log, or else from the last unlock.
+pub(super) fn written_since_unlock(
+    world: &World,
+    database: &DatabaseName,
+    outputs: &BTreeMap<String, String>,
+) -> Option<u64> {
+    let baseline = outputs.get(&StepValue::OpenedMark.of(database)).and_then(|rows| rows.parse().ok());
+    Some(world.database.rows.saturating_sub(baseline.or(world.database.opened)?))
+}
+
 /// Adds the number of rows written since the unlock.
-fn with_loss(world: &World, step: &DatabaseAction, mut done: Done) -> Done {
-    if let Some(opened) = world.database.opened {
-        let written = world.database.rows.saturating_sub(opened);
+fn with_loss(world: &World, step: &DatabaseAction, work: &Work, mut done: Done) -> Done {
+    if let Some(written) = written_since_unlock(world, &step.database, &work.inputs) {
         done.outputs.insert(StepValue::Loss.of(&step.database), written.to_string());
     }
     done.outputs.extend([other_writes(world).output(&step.database)]);
@@ -117,12 +127,16 @@ impl FakeHost {
         Ok(())
     }
 
-    pub(super) async fn no_writers_proven(&self, step: &DatabaseAction) -> Result<Postcheck, Failure> {
+    pub(super) async fn no_writers_proven(
+        &self,
+        step: &DatabaseAction,
+        work: &Work,
+    ) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let world = self.world();
         let writers = world.database.writers().count();
         Ok(match writers {
-            0 => Postcheck::Proven(with_loss(&world, step, proven("no session"))),
+            0 => Postcheck::Proven(with_loss(&world, step, work, proven("no session"))),
             some => Postcheck::NotYet(format!("{some} sessions")),
         })
     }
@@ -131,7 +145,8 @@ impl FakeHost {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(50..400)).await;
         fresh(&mut self.world(), by)?;
-        self.land(by, |world, _| {
+        self.land(by, |world, site| {
+            (world.database.keeper, world.database.record) = (Some(site.clone()), None);
             let rows = world.database.rows;
             let new = world.database.sets.insert(step.set.clone(), rows).is_none();
             world.database.taken.insert(step.set.clone(), by.token);
@@ -222,7 +237,7 @@ impl FakeHost {
         let counts =
             |login: &&Login| **login != Login::UnknownClient || !plant::is(Planted::LockoutLeavesClients);
         Ok(match world.database.writers().filter(counts).count() {
-            0 => Postcheck::Proven(with_loss(&world, step, proven(LOCKED_OUT))),
+            0 => Postcheck::Proven(with_loss(&world, step, work, proven(LOCKED_OUT))),
             some => Postcheck::NotYet(format!("{some} sessions")),
         })
     }
@@ -357,7 +372,7 @@ impl FakeHost {
         Ok(Postcheck::Proven(done))
     }
 
-    pub(super) async fn look_open(&self, work: &Work) -> Result<Precheck, Failure> {
+    pub(super) async fn look_open(&self, step: &DatabaseAction, work: &Work) -> Result<Precheck, Failure> {
         self.reach(Thing::Database).await?;
         let present = lockout(&self.world());
         let wanted = work.captured.as_deref().unwrap_or(OPEN);
@@ -366,13 +381,19 @@ impl FakeHost {
         let shown =
             self.world().database.fencing_table.as_ref().is_some_and(|(highest, _)| *highest == work.token);
         if present == wanted && (shown || wanted != OPEN) {
-            return Ok(Precheck::AlreadyDone(given_back(work, present)));
+            return Ok(Precheck::AlreadyDone(self.unlocked(
+                &self.world(),
+                step,
+                work,
+                given_back(work, present),
+            )));
         }
         Ok(Precheck::Ready { captured: present.to_owned() })
     }
 
-    pub(super) async fn unlock(&self, by: &EffectId) -> Acted {
+    pub(super) async fn unlock(&self, step: &DatabaseAction, work: &Work, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
+        self.record(step, work, by);
         self.wait(self.chance(5..60)).await;
         let effect = by.clone();
         self.send(by, move |world| {
@@ -391,7 +412,7 @@ impl FakeHost {
         Ok(())
     }
 
-    pub(super) async fn prove_open(&self, work: &Work) -> Result<Postcheck, Failure> {
+    pub(super) async fn prove_open(&self, step: &DatabaseAction, work: &Work) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let mut world = self.world();
         if plant::is(Planted::BaselineLate) {
@@ -399,7 +420,7 @@ impl FakeHost {
         }
         let present = lockout(&world);
         if present == work.captured.as_deref().unwrap_or(OPEN) {
-            Ok(Postcheck::Proven(given_back(work, present)))
+            Ok(Postcheck::Proven(self.unlocked(&world, step, work, given_back(work, present))))
         } else {
             Ok(Postcheck::Refuted(failure("SIM38", format!("the door is {present}"))))
         }

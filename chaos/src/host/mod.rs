@@ -5,6 +5,7 @@
 //! after. Knows nothing of rollouts.
 
 mod balancer;
+mod carry;
 mod database;
 mod member;
 mod replication;
@@ -145,7 +146,7 @@ impl FakeHost {
             | Action::AdmitMigration(_)
             | Action::CloseGrant(_) => Ok(Precheck::Ready { captured: String::new() }),
             Action::LockOut(_) => self.check_lockout().await,
-            Action::Unlock(_) => self.look_open(work).await,
+            Action::Unlock(step) => self.look_open(step, work).await,
             Action::RestoreDatabase(step) => self.look_restored(step, work).await,
             Action::UpgradeDatabase(step) => self.look_upgraded(step, work).await,
         }
@@ -175,7 +176,7 @@ impl FakeHost {
             Action::AdmitMigration(step) => self.admit_migration(step, work, &by).await,
             Action::CloseGrant(step) if stay::is_kept(step, work) => self.drop_kept_login(&by).await,
             Action::CloseGrant(step) => self.close_grant(stay::runs_on(step, work), &by).await,
-            Action::Unlock(_) => self.unlock(&by).await,
+            Action::Unlock(step) => self.unlock(step, work, &by).await,
             Action::RestoreDatabase(step) => self.restore(step, work, &by).await,
             Action::UpgradeDatabase(step) => self.upgrade(step, &by, started).await,
         }
@@ -200,7 +201,7 @@ impl FakeHost {
             Action::ChangeSetting(step) => self.prove_set(step, &step.value, work).await,
             Action::RestoreSetting(step) => self.prove_set(step, setting::before(step, work), work).await,
             Action::KeepSetting(_) => Ok(Postcheck::Proven(proven("stays"))),
-            Action::ProveNoWriters(step) => self.no_writers_proven(step).await,
+            Action::ProveNoWriters(step) => self.no_writers_proven(step, work).await,
             Action::Backup(step) => Ok(self.backup_taken(step)),
             Action::ProveBackup(step) => Ok(self.backup_proven(step)),
             Action::LockOut(step) => self.verify_lockout(step, work).await,
@@ -208,7 +209,7 @@ impl FakeHost {
             Action::AdmitMigration(_) => self.verify_admitted_migration(work).await,
             Action::CloseGrant(step) if stay::is_kept(step, work) => self.prove_login_dropped().await,
             Action::CloseGrant(step) => self.prove_closed(step, work).await,
-            Action::Unlock(_) => self.prove_open(work).await,
+            Action::Unlock(step) => self.prove_open(step, work).await,
             Action::RestoreDatabase(step) => self.prove_restored(step, work).await,
             Action::UpgradeDatabase(step) => self.prove_upgraded(step, work).await,
         }
@@ -397,7 +398,7 @@ impl Host for FakeHost {
             version: version.map(Ok),
             balancers: query.balancers.keys().map(|name| (name.clone(), servers.clone())).collect(),
             databases: query.databases.keys().map(|name| (name.clone(), database.clone())).collect(),
-            release: None,
+            rollback: query.rollback.as_ref().map(|query| self.preview(&world, query)),
             ..HostFacts::default()
         }
     }

@@ -1,7 +1,7 @@
 //! The restore in the fake host: the verified backup replaces the database during the lockout.
 
 use super::{
-    Acted, FakeHost,
+    Acted, FakeHost, carry,
     database::{claim, other_writes},
     failure, proven,
 };
@@ -11,6 +11,7 @@ use crate::{
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
+    carry::CarryReport,
     plan::{StepValue, action::DatabaseAction},
     rollout::other_writes::{LOSS_ACCEPTED, OtherWrites, WRITTEN_SINCE_BACKUP},
 };
@@ -26,6 +27,25 @@ fn parts(world: &mut World, set: &str, by: &EffectId) {
     }
 }
 
+/// Puts a set with its rows in the database's place, and adds what `report` keeps.
+fn swap(world: &mut World, (set, saved): (&str, u64), report: Option<CarryReport>, by: &EffectId) -> Acted {
+    claim(world, by, FencingState::Closed)?;
+    let kept = report.as_ref().map_or(0, |report| report.kept);
+    let database = &mut world.database;
+    (database.rows, database.new_table_rows, database.written_while_locked) = (saved + kept, 0, 0);
+    // A later attempt keeps the same rows.
+    database.record = database.record.map(|(attempt, _)| (attempt, saved));
+    database.carried = report.map(|report| report.shortened(usize::MAX)).unwrap_or_default();
+    (database.schema, database.incomplete) = (OLD.1, false);
+    (database.lockout, database.restored) = (Some(by.token), Some(by.token));
+    world.note(None, Some(by), Fact::Restored { set: set.to_owned(), rows: saved + kept });
+    if kept > 0 {
+        world.note(None, Some(by), Fact::Carried { kept });
+    }
+    parts(world, set, by);
+    Ok(())
+}
+
 impl FakeHost {
     pub(super) async fn look_restored(
         &self,
@@ -34,7 +54,7 @@ impl FakeHost {
     ) -> Result<Precheck, Failure> {
         self.reach(Thing::Database).await?;
         if self.world().database.restored == Some(work.token) {
-            return Ok(Precheck::AlreadyDone(self.set_is_live(step)));
+            return Ok(Precheck::AlreadyDone(self.set_is_live(step, work)));
         }
         Ok(Precheck::Ready { captured: String::new() })
     }
@@ -59,19 +79,12 @@ impl FakeHost {
                 {
                     Err(failure(WRITTEN_SINCE_BACKUP, "a job has written"))
                 }
-                Some(rows) => claim(world, by, FencingState::Closed).map(|()| {
-                    let again = world.database.restored == Some(by.token);
-                    if !again {
-                        world.database.rows = rows;
-                        world.database.written_while_locked = 0;
-                        world.database.schema = OLD.1;
-                        world.database.incomplete = false;
-                        world.database.lockout = Some(by.token);
-                        world.database.restored = Some(by.token);
-                        world.note(None, Some(by), Fact::Restored { set: step.set.clone(), rows });
-                        parts(world, &step.set, by);
-                    }
-                }),
+                Some(_) if world.database.restored == Some(by.token) => {
+                    claim(world, by, FencingState::Closed)
+                }
+                Some(rows) => carry::decide(world, step, work)
+                    .inspect_err(|_| world.note(None, Some(by), Fact::RestoreRefused))
+                    .and_then(|report| swap(world, (&step.set, rows), report, by)),
             };
             done.is_ok()
         });
@@ -85,16 +98,19 @@ impl FakeHost {
     ) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         if self.world().database.restored == Some(work.token) {
-            return Ok(Postcheck::Proven(self.set_is_live(step)));
+            return Ok(Postcheck::Proven(self.set_is_live(step, work)));
         }
         Ok(Postcheck::Refuted(failure("SIM52", "the set is not live")))
     }
 
     /// With what the schema reads now.
-    fn set_is_live(&self, step: &DatabaseAction) -> Done {
+    fn set_is_live(&self, step: &DatabaseAction, work: &Work) -> Done {
         let mut done = proven(format!("{} is live", step.set));
         done.outputs
             .insert(StepValue::SchemaFound.of(&step.database), self.world().database.schema.to_string());
+        if work.inputs.contains_key(&StepValue::Carry.of(&step.database)) {
+            done.outputs.insert(StepValue::Carried.of(&step.database), self.world().database.carried.clone());
+        }
         done
     }
 }

@@ -1,5 +1,6 @@
 //! After a committed abort or restore nothing of the way forward begins any more; after a committed pause nothing begins
 //! that was not handed out before it. Who is left out is stopped by its own agent at any time, which goes no way.
+//! A rollback may be given up by `resume`; by the policy only if it was the policy's own, or its restore has refused.
 //!
 //! Source: when effects begin, against the entries that turned or stopped the rollout. Closing a migration attempt is no
 //! way forward: it only locks out, and may always begin. Not stronger: an agent that asked just before the abort may
@@ -29,6 +30,7 @@ pub struct AbortIsFinal {
     turned: Option<Moment>,
     /// Whether only the plan has decided that, which may take it back.
     is_unasked: bool,
+    has_refused: bool,
     paused: Option<LogIndex>,
     attempts: Attempts,
 }
@@ -38,7 +40,10 @@ fn is_forward(plan: &Plan, by: &EffectId) -> bool {
 }
 
 impl AbortIsFinal {
-    fn hear(&mut self, line: &history::Line<'_>) {
+    fn hear(&mut self, line: &history::Line<'_>, case: &Case<'_>) {
+        let resumes = |other: history::Line<'_>| {
+            other.moment.index == line.moment.index && other.told == Told::Decided(Decision::Resume)
+        };
         match line.told {
             Told::Started => (self.turned, self.paused) = (None, None),
             Told::Paused => self.paused = Some(line.moment.index),
@@ -50,7 +55,11 @@ impl AbortIsFinal {
             }
             // A plan's own decision ends no person's pause.
             Told::Decided(Decision::Plan | Decision::GoesOn) => {}
-            Told::Decided(Decision::Reinstated) if self.is_unasked => self.turned = None,
+            Told::Decided(Decision::Reinstated)
+                if self.is_unasked || self.has_refused || history::lines(case).any(resumes) =>
+            {
+                (self.turned, self.has_refused) = (None, false);
+            }
             Told::Decided(_) => self.paused = None,
             _ => {}
         }
@@ -64,8 +73,9 @@ impl Invariant for AbortIsFinal {
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         self.attempts.learn(case);
+        self.has_refused |= case.lines.iter().any(|line| line.fact == Fact::RestoreRefused);
         for line in history::lines(case) {
-            self.hear(&line);
+            self.hear(&line, case);
         }
         let Some((plan, _)) = case.approved else { return Ok(()) };
         if self.turned.is_none() && self.paused.is_none() {

@@ -35,7 +35,7 @@ pub enum Decision {
     Automatic,
     /// The approved plan goes on after a failure.
     GoesOn,
-    /// The approved plan gives up its rollback, before anything was restored.
+    /// A rollback is given up, before anything was restored.
     Reinstated,
     /// A person goes on without a member.
     Exclude,

@@ -44,7 +44,7 @@ impl Invariant for ServedAgain {
         let (has_backup, is_unwritten) = self.backup.as_ref().map_or((true, true), |(keeper, rows)| {
             (world.sites.get(keeper).is_some_and(|site| site.powered), world.database.rows <= *rows)
         });
-        // The old release runs on every member, but only the new one can keep what was written.
+        // The old release runs on every member, but only the new one is sure to keep what was written.
         let has_way = has_backup && (is_unwritten || world.sites.iter().any(is_sound));
         if !(world.is_alone && 2 * powered().count() > world.sites.len() && has_way) {
             self.excused = case.now;

@@ -110,7 +110,8 @@ impl Invariant for SurvivesFailover {
     }
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
-        self.accepted |= case.wishes.iter().any(|wish| matches!(wish, Wish::Restore(Some(_))));
+        self.accepted |=
+            case.wishes.iter().any(|wish| matches!(wish, Wish::Restore(Some(_)) | Wish::LoseAll));
         for line in case.lines {
             self.read(line, case.world)?;
         }

@@ -339,23 +339,6 @@ fn a_gate_that_opens_by_itself_is_seen() {
 }
 
 #[test]
-fn rows_that_nobody_gave_up_are_seen() {
-    for (accepted, broken) in
-        [(Some(7), vec![]), (Some(6), vec![Name::GatesHold]), (None, vec![Name::GatesHold])]
-    {
-        let mut scenario = Scenario::new();
-        scenario.world.database.sessions.clear();
-        scenario.world.database.open = false;
-        scenario.look(&[], &[line("n1", Fact::Answer { version: NEW.0.into(), well: true })], &[]);
-        scenario.look(&[], &[], &[Wish::Restore(accepted)]);
-        scenario.world.database.rows -= 7;
-        let rows = scenario.world.database.rows;
-        scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
-        assert_eq!(scenario.broken(), broken);
-    }
-}
-
-#[test]
 fn split_states_votes_taken_back_and_dead_processes_are_seen() {
     let world = world();
     let saw = |who: &str, seen| Observation { at: 1, who: member(who), seen };

@@ -4,7 +4,8 @@ use lockkeeper_coordinator::{group::consensus::ConsensusError, peers::sight::Bea
 use lockkeeper_core::{
     ids::{LogIndex, MemberName},
     plan::Strategy,
-    rollout::Reply,
+    rollout::{Reply, State},
+    view::rollback::RollbackView,
 };
 use lockkeeper_proto::{client::operator::ChangeAnswer, port::Proposal};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub enum Ask {
     Beat(Beat),
     Status(oneshot::Sender<Result<String, Status>>),
     Plan(String, Strategy, oneshot::Sender<Result<(String, String), Status>>),
+    Preview(oneshot::Sender<Result<(RollbackView, Arc<State>), Status>>),
     Change(Box<Proposal>, oneshot::Sender<Result<ChangeAnswer, Status>>),
 }
 
@@ -47,7 +49,12 @@ impl Ask {
     pub fn again(&self) -> Option<Self> {
         match self {
             Ask::Propose(proposal, _) => Some(Ask::Propose(proposal.clone(), None)),
-            Ask::ReadIndex(_) | Ask::Beat(_) | Ask::Status(_) | Ask::Plan(..) | Ask::Change(..) => None,
+            Ask::ReadIndex(_)
+            | Ask::Beat(_)
+            | Ask::Status(_)
+            | Ask::Plan(..)
+            | Ask::Preview(_)
+            | Ask::Change(..) => None,
         }
     }
 }

@@ -8,13 +8,14 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName, RequestId, RolloutId, StepId},
     plan::{Strategy, read_plan},
     profile::ProfileCatalog,
-    rollout::Command,
+    rollout::{Command, State},
+    view::rollback::{RollbackView, ShownLoss},
 };
 use lockkeeper_proto::{
     client::operator::{ChangeAnswer, Control},
     port::Proposal,
 };
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -141,9 +142,23 @@ impl LightOffice {
         self.change(id, Command::Restore { reason, accept_loss }).await
     }
 
-    /// Returns to the old release.
-    pub async fn rollback(&self, id: String, rollout: u64, reason: String) -> Result<ChangeAnswer, Status> {
-        self.change(id, Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss: false }).await
+    /// What a rollback would lose, and the state for which that holds.
+    pub async fn preview(&self) -> Result<(RollbackView, Arc<State>), Status> {
+        let (answer, waits) = oneshot::channel();
+        self.ether.call(&self.me, &self.agent, Ask::Preview(answer));
+        answered(waits).await
+    }
+
+    /// Returns to the old release. Unlike the shipped API it lets a stale confirmation pass, which leaves the refusal to the restore.
+    pub async fn rollback(
+        &self,
+        id: String,
+        rollout: u64,
+        reason: String,
+        shown: &ShownLoss,
+    ) -> Result<ChangeAnswer, Status> {
+        let (_, state) = self.preview().await?;
+        self.change(id, shown.command(&state, RolloutId(rollout), reason)).await
     }
 
     /// Goes on without a member.

@@ -34,12 +34,16 @@ use lockkeeper_coordinator::{
     preflight::recheck::LastLooks,
 };
 use lockkeeper_core::{
+    ids::MemberName,
     observe::FactsQuery,
     plan::{self, ActionKind, Strategy},
-    rollout::{Facts, State},
+    rollout::{Facts, State, rollback::candidate},
     time::LogTime,
     version::Version,
-    view::{self, Stamp},
+    view::{
+        self, Stamp,
+        rollback::{RollbackView, rollback, rollback_query},
+    },
 };
 use lockkeeper_proto::{
     client::operator::ChangeAnswer,
@@ -219,6 +223,9 @@ impl Inside {
             Ask::Plan(to, strategy, answer) => {
                 let _unheard = answer.send(self.plan(to, strategy).await);
             }
+            Ask::Preview(answer) => {
+                let _unheard = answer.send(self.preview().await);
+            }
             Ask::Change(proposal, answer) => {
                 let reply = self.group.propose(*proposal).await;
                 let reply =
@@ -266,6 +273,25 @@ impl Inside {
         serde_json::to_string(&status).map_err(|error| Status::internal(error.to_string()))
     }
 
+    fn host(&self, member: &MemberName) -> FakeHost {
+        let Process { world, clock, power, .. } = &self.process;
+        FakeHost::new(member.clone(), world.clone(), clock.clone(), power.clone())
+    }
+
+    async fn preview(&self) -> Result<(RollbackView, Arc<State>), Status> {
+        let state = self.read().await?.state.clone();
+        let rollout = candidate(&state, None).map_err(|no| Status::failed_precondition(no.to_string()))?;
+        let mut answers = BTreeMap::new();
+        for member in state.nodes.keys() {
+            let Some(query) = rollback_query(&state, rollout, member) else { continue };
+            let facts =
+                self.host(member).facts(&FactsQuery { rollback: Some(query), ..FactsQuery::default() }).await;
+            let is_awake = self.process.world.lock().is_awake(member);
+            answers.insert(member.clone(), if is_awake { Ok(facts) } else { Err("no answer".to_owned()) });
+        }
+        Ok((rollback(&state, rollout, &answers), state))
+    }
+
     /// A plan and its faults.
     async fn plan(&self, to: String, strategy: Strategy) -> Result<(String, String), Status> {
         let view = self.read().await?;
@@ -285,9 +311,7 @@ impl Inside {
         let profile = catalog.get(&config.spec.profile).ok_or("there is no such profile")?;
         let mut looks = lockkeeper_core::preflight::Looks::new();
         for member in state.nodes.keys() {
-            let Process { world, clock, power, .. } = &self.process;
-            let host = FakeHost::new(member.clone(), world.clone(), clock.clone(), power.clone());
-            looks.insert(member.clone(), Ok(host.facts(&query(&config.spec)).await));
+            looks.insert(member.clone(), Ok(self.host(member).facts(&query(&config.spec)).await));
         }
         let (mut observed, notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
         observed.lockout_gaps.during_backup = plant::is(Planted::LockedLate);

@@ -93,6 +93,12 @@ impl Advice {
         })
     }
 
+    /// Whether a rollback waits for consent, and can be given up.
+    pub fn may_give_up(&self) -> bool {
+        let mut offers = self.asked().flat_map(|wait| &wait.actions);
+        offers.any(|offer| offer.choice == Choice::Resume && offer.effect.starts_with("give up"))
+    }
+
     /// Members without whom the rollout can go on by the operator's word, and whether their hosts must be off for that.
     pub fn without(&self) -> impl Iterator<Item = (&str, bool)> {
         self.asked().flat_map(|wait| &wait.actions).filter_map(|offer| match &offer.choice {

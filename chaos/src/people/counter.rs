@@ -1,7 +1,11 @@
 //! Where a person asks an agent: over the shipped client, or over the ether of the light tier.
 
 use crate::light::LightOffice;
-use lockkeeper_core::{ids::MemberName, plan::Strategy};
+use lockkeeper_core::{
+    ids::MemberName,
+    plan::Strategy,
+    view::rollback::{RollbackView, ShownLoss},
+};
 use lockkeeper_proto::client::operator::{ChangeAnswer, Control, OperatorClient, Planned, ViewKind};
 use tonic::Status;
 
@@ -95,14 +99,32 @@ impl Counter {
         }
     }
 
-    /// Returns to the old release, and accepts no loss unasked.
-    pub async fn rollback(&self, id: String, rollout: u64) -> Result<ChangeAnswer, Status> {
+    /// `rollback --dry-run`.
+    pub async fn preview(&self) -> Result<RollbackView, Status> {
+        match self {
+            Counter::Client(client) => {
+                serde_json::from_slice(client.rollback_preview(String::new()).await?.as_bytes())
+                    .map_err(|error| Status::internal(error.to_string()))
+            }
+            Counter::Office(office) => Ok(office.preview().await?.0),
+        }
+    }
+
+    /// Returns to the old release, and accepts the loss that was shown.
+    pub async fn rollback(
+        &self,
+        id: String,
+        rollout: u64,
+        shown: &ShownLoss,
+    ) -> Result<ChangeAnswer, Status> {
         let reason = "as advised".to_owned();
         match self {
             Counter::Client(client) => {
-                client.rollback(id, rollout, reason, false, String::new(), ANYWAY).await
+                client
+                    .rollback(id, rollout, reason, false, serde_json::json!(shown).to_string(), ANYWAY)
+                    .await
             }
-            Counter::Office(office) => office.rollback(id, rollout, reason).await,
+            Counter::Office(office) => office.rollback(id, rollout, reason, shown).await,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Where a person sits: with a way to every agent's operator API.
 
-use super::{Counter, Deed, Order, Outcome, People, Person, Wish, advice::Advice};
+use super::{Counter, Deed, Order, Outcome, People, Person, Reaction, Wish, advice::Advice};
 use crate::{
     cluster::Cluster,
     sim::{SimClock, clock::EPOCH_MS},
@@ -11,6 +11,7 @@ use lockkeeper_core::{
     plan::Plan,
     rollout::{Rejection, Reply, advice::Choice, loss::UNCOUNTED, rollback::Method},
     time::Millis,
+    view::rollback::{DatabaseLoss, ShownLoss},
 };
 use lockkeeper_proto::{
     client::operator::{ChangeAnswer, Control},
@@ -218,6 +219,7 @@ impl Desk {
                     drop(self.roll_back(rollout.0, Method::Restore).await);
                 }
             }
+            Order::Restore => drop(self.restore(None).await),
             Order::Retry(step) => drop(self.retry(step).await),
             Order::ApplyAgain => drop(self.apply(text).await),
         }
@@ -243,8 +245,24 @@ impl Desk {
     }
 
     async fn roll_back(&mut self, rollout: u64, method: Method) -> Result<ChangeAnswer, Status> {
+        let shown = &if method == Method::Restore { self.preview().await? } else { ShownLoss::default() };
         self.wish(if method == Method::Restore { Wish::Restore(None) } else { Wish::Abort });
-        self.change("rolls back", move |client, id| async move { client.rollback(id, rollout).await }).await
+        for loss in shown.databases.values() {
+            self.wish(if *loss == DatabaseLoss::All { Wish::LoseAll } else { Wish::LoseNewTable });
+        }
+        self.change("rolls back", |client, id| async move { client.rollback(id, rollout, shown).await }).await
+    }
+
+    /// What `rollback --yes` accepts.
+    async fn preview(&mut self) -> Result<ShownLoss, Status> {
+        for _ in 0..TRIES {
+            let Some(client) = self.client() else { break };
+            if let Ok(preview) = client.preview().await {
+                return Ok(preview.loss.unwrap_or_default().at_any_count());
+            }
+            self.rest().await;
+        }
+        Err(Status::unavailable("there is no preview"))
     }
 
     async fn retry(&mut self, step: u32) -> Result<ChangeAnswer, Status> {
@@ -309,7 +327,10 @@ impl Desk {
             drop(self.exclude(member, powered_off).await);
             return None;
         }
+        let reaction = advice.may_give_up().then(|| std::mem::take(&mut self.people.lock().reaction));
         let answer = match advice.next()? {
+            _ if reaction == Some(Reaction::GiveUp) => self.control(Control::Resume, "gives up").await,
+            _ if reaction == Some(Reaction::Discard) => self.restore(None).await,
             Choice::Retry { step } => self.retry(step.0).await,
             Choice::Resume => self.control(Control::Resume, "resumes").await,
             Choice::Abort => self.control(Control::Abort, "aborts").await,

@@ -5,7 +5,7 @@ use lockkeeper_core::rollout::automatic::Recourse;
 use lockkeeper_core::{
     audit::AuditEntry,
     ids::{LogIndex, MemberName, StepId},
-    plan::{ActionKind, Direction, Step, Target},
+    plan::{ActionKind, Direction, Step, StepValue, Target},
     rollout::{
         Assignment, Command, Course, Envelope, Facts, OutcomeResult, Reply, Rollout, State, Status,
         StepPhase, Stop,
@@ -291,7 +291,17 @@ impl PlantedBug for InMachine {
     fn assignments_for(&self, state: &State, me: &MemberName) -> Vec<Assignment> {
         let mut all = assignments_for(state, me);
         if let Some(rollout) = &state.rollout {
-            all.iter_mut().for_each(|one| one.wanted |= self.lets_on(rollout, &one.step));
+            for one in &mut all {
+                one.wanted |= self.lets_on(rollout, &one.step);
+                let is_carry = |name: &str| matches!(StepValue::read(name), Some((StepValue::Carry, _)));
+                if self.planted == Planted::CarryForgotten {
+                    one.inputs.retain(|name, _| !is_carry(name));
+                } else if self.planted == Planted::ConsentAssumed && rollout.automatic.cause.is_some() {
+                    for (_, consent) in one.inputs.iter_mut().filter(|(name, _)| is_carry(name)) {
+                        *consent = r#"{"all":true}"#.to_owned();
+                    }
+                }
+            }
         }
         all
     }

@@ -130,6 +130,14 @@ pub enum Fact {
         set: String,
         rows: u64,
     },
+    /// The state after the migration was recorded.
+    Recorded,
+    /// A restore added so many later rows to its backup.
+    Carried {
+        kept: u64,
+    },
+    /// A restore would have lost more than it was allowed to, and changed nothing.
+    RestoreRefused,
     /// A part of a set was put into the restored database; the backup under this token wrote it.
     PartRestored {
         part: Part,

@@ -1,7 +1,7 @@
 //! The shared database: schema, lockout, fencing table, sessions, backups. Its only protection is what is asked of
 //! it.
 
-use super::{Fact, World};
+use super::{Fact, LaterWrites, World};
 use lockkeeper_core::{
     ids::{MemberName, Token},
     rollout::Mark,
@@ -108,12 +108,20 @@ pub struct Database {
     pub rows: u64,
     /// Those of them that a login wrote which the lockout admits.
     pub written_while_locked: u64,
+    /// Those of them in a table that the old schema lacks.
+    pub new_table_rows: u64,
     /// Backup sets with the rows they hold.
     pub sets: BTreeMap<String, u64>,
     /// By set under which token it was written last.
     pub taken: BTreeMap<String, Token>,
     /// Those that were restored and compared.
     pub proven: BTreeSet<String>,
+    /// The host that took the last one.
+    pub keeper: Option<MemberName>,
+    /// Its record of the migration: the attempt, and the rows after it.
+    pub record: Option<(Option<Token>, u64)>,
+    /// What the last restore reports to have kept and lost.
+    pub carried: String,
     /// The token of the restore that put a set in its place.
     pub restored: Option<Token>,
     /// Rows at the last unlock.
@@ -140,9 +148,13 @@ impl Database {
             sessions: BTreeMap::new(),
             rows: 1_000,
             written_while_locked: 0,
+            new_table_rows: 0,
             sets: BTreeMap::new(),
             taken: BTreeMap::from([(EARLIER.to_owned(), Token::default())]),
             proven: BTreeSet::new(),
+            keeper: None,
+            record: None,
+            carried: String::new(),
             restored: None,
             opened: None,
             next_session: 0,
@@ -245,7 +257,8 @@ impl World {
             self.database.next_row = now + 250;
             let serving =
                 self.database.sessions.values().filter(|s| matches!(s.login, Login::App(_))).count();
-            self.database.rows += u64::try_from(serving).unwrap_or(0);
+            self.database.rows += serving as u64;
+            self.write_new_table(LaterWrites::NewTable, serving as u64);
         }
     }
 }

@@ -10,6 +10,7 @@ pub mod database;
 pub mod errand;
 pub mod jobs;
 pub mod late;
+mod later;
 pub mod link;
 pub mod luck;
 pub mod replicas;
@@ -26,6 +27,7 @@ pub use books::{Books, EffectId, Fact, Line};
 pub use database::{Database, EARLIER, FencingState, Login, Part, Principal, Session, SessionId};
 pub use errand::Errand;
 pub use late::{Change, Hold};
+pub use later::LaterWrites;
 pub use luck::{Luck, Misfortune};
 pub use replicas::{Replica, Replicas};
 pub use setting::AS_FOUND;
@@ -77,6 +79,7 @@ pub struct World {
     pub next_timer: Option<u64>,
     /// A job on another host that has yet to write.
     pub job: Option<jobs::Job>,
+    pub later_writes: LaterWrites,
     /// How effects go wrong.
     pub luck: Luck,
     /// What a member's status page takes to answer, ms; none that is worth counting, unless it is slow.
@@ -125,6 +128,7 @@ impl World {
             is_alone: false,
             next_timer: None,
             job: None,
+            later_writes: LaterWrites::of(seed),
             cut: BTreeSet::new(),
             unplugged: BTreeSet::new(),
             hold: None,

@@ -24,6 +24,7 @@ pub struct Contents {
     closed: Option<Token>,
     mark: Option<Mark>,
     rows: u64,
+    new_table_rows: u64,
     opened: Option<u64>,
 }
 
@@ -40,6 +41,7 @@ impl Database {
             closed,
             mark,
             rows,
+            new_table_rows,
             opened,
             ..
         } = *self;
@@ -57,6 +59,7 @@ impl Database {
             closed,
             mark,
             rows,
+            new_table_rows,
             opened,
         }
     }
@@ -75,6 +78,7 @@ impl Database {
             closed: self.closed,
             mark: self.mark,
             rows: self.rows,
+            new_table_rows: self.new_table_rows,
             opened: self.opened,
         } = to;
     }

@@ -1,6 +1,6 @@
 //! One machine as the outside sees it: power, releases, the application's service.
 
-use super::{Fact, Login, NEW, OLD, SessionId, World};
+use super::{Fact, LaterWrites, Login, NEW, OLD, SessionId, World};
 use lockkeeper_core::{
     ids::{MemberName, Token},
     plan::action::Probe,
@@ -185,7 +185,8 @@ impl World {
             match service {
                 Service::Starting { version, .. } => self.serve(&member, version),
                 Service::Stopping { session, .. } => {
-                    if let Some(session) = session {
+                    if let Some(session) = session.filter(|id| self.database.sessions.contains_key(id)) {
+                        self.write_new_table(LaterWrites::NewTableAtStop, 1);
                         self.log_out(session);
                     }
                     self.set_service(&member, Service::Stopped);

@@ -3,17 +3,43 @@
 use super::*;
 
 #[test]
-fn rows_that_an_automatic_rollback_discards_are_seen() {
-    for (lost, wishes, is_broken) in
-        [(0, &[][..], false), (7, &[], true), (7, &[Wish::Restore(Some(7))], false)]
-    {
+fn rows_that_a_restore_loses_without_consent_are_seen() {
+    for (lost, wish, is_broken) in [
+        (0, Wish::Restore(None), false),
+        (3, Wish::Restore(None), true),
+        (3, Wish::LoseNewTable, false),
+        (7, Wish::LoseNewTable, true),
+        (7, Wish::LoseAll, false),
+        (7, Wish::Restore(Some(7)), false),
+        (7, Wish::Restore(Some(6)), true),
+        (7, Wish::Restore(Some(u64::MAX)), true),
+    ] {
+        for is_automatic in [false, true] {
+            let mut scenario = Scenario::new();
+            scenario.world.database.new_table_rows = 3;
+            scenario.look(&[], &[], &[wish]);
+            if is_automatic {
+                scenario.tell(1, None, "automatic rollback begins: step-failed");
+            } else {
+                scenario.look(&[], &[line("n1", Fact::Answer { version: NEW.0.into(), well: true })], &[]);
+            }
+            scenario.world.database.rows -= lost;
+            let rows = scenario.world.database.rows;
+            scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
+            assert_eq!(scenario.broken().contains(&Name::NoWriteLost), is_broken, "{lost}, {wish:?}");
+        }
+    }
+}
+
+#[test]
+fn an_operators_rollback_is_given_up_unasked_only_after_its_restore_has_refused() {
+    for (fact, is_broken) in [(Fact::RestoreRefused, false), (Fact::NoWriters, true)] {
         let mut scenario = Scenario::new();
-        scenario.tell(1, None, "automatic rollback begins: step-failed");
-        scenario.look(&[], &[], wishes);
-        scenario.world.database.rows -= lost;
-        let rows = scenario.world.database.rows;
-        scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
-        assert_eq!(scenario.broken().contains(&Name::NoWriteLost), is_broken);
+        scenario.tell(1, None, "restore by ola");
+        scenario.look(&[], &[line("db1", fact)], &[]);
+        scenario.tell(2, None, "the new release is put back in service");
+        scenario.does(4_000, &scenario.step(Direction::Forward, ActionKind::StartService), Fact::Begun);
+        assert_eq!(scenario.broken().contains(&Name::AbortIsFinal), is_broken);
     }
 }
 
