@@ -67,7 +67,7 @@ fn every_later_story_keeps_every_invariant_and_ends() {
         assert!(table.failed.is_empty(), "seeds {:?} failed, see above", table.failed);
         let taken = table.paths.get(path.as_str()).copied().unwrap_or_default();
         assert!(taken >= short::taken_min(TAKEN_MIN), "{taken} seeds took {path:?}");
-        for path in [Path::Kept, Path::RefusedAndReinstated].iter().filter(|_| story == Story::Unattended) {
+        for path in [Path::Kept, Path::Consented].iter().filter(|_| story == Story::Unattended) {
             assert!(table.paths.contains_key(path.as_str()), "no seed took {path:?}");
         }
     }

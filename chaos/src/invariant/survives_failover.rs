@@ -4,7 +4,8 @@
 //! - the database is unlocked only with a whole migration or restore, which each of those standbys has;
 //! - at the end they are all unlocked, with no temporary login;
 //! - a lockout that was lost is back before the next backup or restore;
-//! - rows written while it was lost are discarded only if a person has accepted a loss since the failover;
+//! - rows written while it was lost are discarded only if a person has accepted a loss since the failover, or that of all later
+//!   writes;
 //! - an agent repeats unasked only what it was asked to do before a failover.
 //!
 //! Source: the contents of the servers, never the positions or the history that Lockkeeper records. Not stronger: rows that
@@ -44,6 +45,7 @@ pub struct SurvivesFailover {
     /// Rows written meanwhile that no backup has.
     unsaved: u64,
     accepted: bool,
+    accepts_all: bool,
     begun: BTreeSet<(StepId, Token)>,
     before_failover: BTreeSet<(StepId, Token)>,
 }
@@ -68,7 +70,7 @@ impl SurvivesFailover {
             (Fact::FailedOver { lost_lockout, .. }, _) => {
                 self.before_failover.clone_from(&self.begun);
                 if *lost_lockout {
-                    (self.lifted, self.accepted) = (Some(primary.rows), false);
+                    (self.lifted, self.accepted) = (Some(primary.rows), self.accepts_all);
                 }
             }
             (Fact::Begun, Some(by)) => {
@@ -110,8 +112,13 @@ impl Invariant for SurvivesFailover {
     }
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
-        self.accepted |=
-            case.wishes.iter().any(|wish| matches!(wish, Wish::Restore(Some(_)) | Wish::LoseAll));
+        self.accepted |= case.wishes.iter().any(|wish| matches!(wish, Wish::Restore(Some(_))));
+        self.accepts_all |= case.wishes.contains(&Wish::LoseAll);
+        self.accepted |= self.accepts_all;
+        // What a restore loses that keeps later writes is `no_write_lost`'s.
+        if case.lines.iter().any(|line| matches!(line.fact, Fact::Carried { .. })) {
+            self.unsaved = 0;
+        }
         for line in case.lines {
             self.read(line, case.world)?;
         }
