@@ -13,7 +13,8 @@ use lockkeeper_proto::client::operator::OperatorClient;
 /// old release, the database is unlocked, and members start one at a time.
 ///
 /// Unlike rollback, it discards later writes. If the new version has served users, it waits before that, and `status --why` shows
-/// how many rows were written. Run it again with `--accept-loss` and that number.
+/// how many rows were written. Run it again with `--accept-loss` and that number. After a completed upgrade it needs
+/// `--accept-loss all`, and the approvals of a rollback.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {

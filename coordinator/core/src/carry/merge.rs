@@ -52,6 +52,12 @@ pub struct Merge {
     shared: usize,
     has_key: bool,
     is_new: bool,
+    retyped: Vec<usize>,
+    /// Whether users may change a row's key, which reads as a delete and an insert.
+    key_may_change: bool,
+    /// Whether a row was inserted, and whether one was deleted that has values in dropped columns.
+    inserted: bool,
+    deleted_values: bool,
     /// For each shared column: values that were no null, and those of them that the migration has changed.
     values: Vec<(u64, u64)>,
     /// Rows that have kept their key, that have lost it, and that have a new one.
@@ -72,6 +78,11 @@ impl Merge {
             shared,
             has_key,
             is_new,
+            retyped: pairing.retyped.clone(),
+            key_may_change: !matches!(pairing.key[..], [only] if pairing.migrated.column(&pairing.shared[only].1)
+                .is_some_and(|column| ["integer", "uuid"].contains(&column.family()))),
+            inserted: false,
+            deleted_values: false,
             values: vec![(0, 0); shared],
             stayed: 0,
             gone: 0,
@@ -106,6 +117,12 @@ impl Merge {
         }
     }
 
+    /// Must see all changed rows before the first decision. `has_dropped_values`: the backup's rows have a value in a dropped column.
+    pub fn survey(&mut self, rows: &Versions<'_>, has_dropped_values: bool) {
+        self.inserted |= rows.live.len() > rows.migrated.len();
+        self.deleted_values |= rows.live.len() < rows.migrated.len() && has_dropped_values;
+    }
+
     pub fn decide(&self, rows: &Versions<'_>) -> Decision {
         let missing = |from: &[Hashes<'_>], of: &[Hashes<'_>]| {
             let mut counts = std::collections::BTreeMap::<_, i64>::new();
@@ -117,6 +134,14 @@ impl Merge {
         let result = match (&rows.backup[..], &rows.migrated[..], &rows.live[..]) {
             _ if changes == 0 => return Decision::Unchanged,
             _ if self.is_new => Err(Reason::NewTable),
+            // The inserted row may be the deleted one, which would lose those values.
+            _ if self.key_may_change
+                && self.inserted
+                && self.deleted_values
+                && rows.live.len() != rows.migrated.len() =>
+            {
+                Err(Reason::Converted)
+            }
             _ if !self.has_key => self.without_key(rows),
             ([], [], [live]) => self.may_insert(live).map(|()| vec![Outcome::Live(0)]),
             ([backup], [migrated], [live]) => self.update(backup, migrated, live),
@@ -136,6 +161,7 @@ impl Merge {
 
     fn may_take(&self, column: usize, hash: &str) -> bool {
         match (self.values.get(column), column.saturating_sub(self.shared)) {
+            (Some((0, _)), _) => hash == NULL || !self.retyped.contains(&column),
             (Some((values, changed)), _) => hash == NULL || 2 * changed <= *values,
             // The dropped columns get their defaults, so this one must hold nothing of its own: only what every row was given.
             (None, at) => self.is_unrelated.get(at) == Some(&true) && self.fill[at].as_deref() == Some(hash),
@@ -217,6 +243,7 @@ mod tests {
             old: Some("notes".into()),
             shared: vec![(String::new(), String::new()); 3],
             key: key.to_vec(),
+            retyped: Vec::new(),
             added: Vec::new(),
             may_be_renamed: false,
             is_as_backed_up: false,
@@ -275,6 +302,25 @@ mod tests {
         let constant = merge(&[0], &["1 a x on | 1 a x on", "2 b x on | 2 b x on"]);
         assert_eq!(constant.decide(&versions(" | | 3 c x on")), CONVERTED);
         assert_eq!(merge(&[0], &[]).decide(&versions(" | | 3 c x -")), CONVERTED);
+    }
+
+    #[test]
+    fn without_values_to_compare_another_type_counts_as_converted() {
+        let retyped =
+            |sample| Merge { retyped: vec![1], ..merge(&[0], sample) }.decide(&versions(" | | 5 e x"));
+        assert_eq!((retyped(&[]), retyped(&["1 a x | 1 a x"])), (CONVERTED, one(&[Live(0)])));
+    }
+
+    #[test]
+    fn a_row_whose_key_may_have_changed_keeps_its_dropped_values() {
+        let (deleted, inserted) = (versions("ann a x | ann a x | "), versions(" | | anne a x"));
+        for (has_dropped_values, decision) in [(true, CONVERTED), (false, one(&[]))] {
+            let mut merge = merge(&[0], &[]);
+            merge.survey(&deleted, has_dropped_values);
+            assert_eq!(merge.decide(&deleted), one(&[]));
+            merge.survey(&inserted, false);
+            assert_eq!(merge.decide(&deleted), decision);
+        }
     }
 
     #[test]

@@ -25,6 +25,19 @@ pub struct ColumnShape {
     pub kind: String,
 }
 
+impl ColumnShape {
+    /// Its type without size. All integers are one family, and so are all texts.
+    pub(super) fn family(&self) -> &str {
+        match self.kind.split(['(', ' ']).next().unwrap_or_default() {
+            "tinyint" | "smallint" | "mediumint" | "int" | "integer" | "bigint" => "integer",
+            "char" | "character" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" | "enum" => {
+                "text"
+            }
+            other => other,
+        }
+    }
+}
+
 impl TableShape {
     pub fn column(&self, name: &str) -> Option<&ColumnShape> {
         self.columns.iter().find(|column| column.name == name)
@@ -52,6 +65,8 @@ pub struct Pairing {
     pub shared: Vec<(String, String)>,
     /// Positions in `shared`. Without a key, a row is identified by all shared values.
     pub key: Vec<usize>,
+    /// Positions in `shared` of those whose type is now of another family.
+    pub retyped: Vec<usize>,
     /// The columns that only the migrated table has.
     pub added: Vec<String>,
     /// Whether one of them may hold what a column of the backup held, under another name or in another form.
@@ -92,6 +107,7 @@ impl Pairing {
             old: old.filter(|_| !pairs.is_empty()).map(|old| old.name.clone()),
             shared: pairs.iter().map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             key: key.unwrap_or_default(),
+            retyped: (0..pairs.len()).filter(|at| pairs[*at].0.family() != pairs[*at].1.family()).collect(),
             is_as_backed_up: old.is_some_and(|old| old.id == new.id && old.is_unwritten(new))
                 && !may_be_renamed
                 && !pairs.is_empty()

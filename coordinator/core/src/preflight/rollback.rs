@@ -9,7 +9,11 @@ use crate::{
     observe::Looks,
     plan::{self, Action, Plan, Step},
     profile::Profile,
-    rollout::{Command, Rollout, State, apply::dry_run, rollback::Method},
+    rollout::{
+        Command, Rollout, State,
+        apply::dry_run,
+        rollback::{Method, candidate},
+    },
     version::Version,
     view::rollback::{RollbackView, ShownLoss},
 };
@@ -33,7 +37,7 @@ pub fn subject<'a>(state: &'a State, actor: &Actor, command: &Command) -> Option
     {
         state.rollout.iter().chain(state.history.iter().map(AsRef::as_ref)).find(|known| known.id == *id)
     } else {
-        state.rollout.as_ref().filter(|_| matches!(command, Command::Restore { .. }))
+        candidate(state, None).ok().filter(|_| matches!(command, Command::Restore { .. }))
     };
     rollout.filter(|_| dry_run(state, actor, command).is_ok())
 }

@@ -332,3 +332,18 @@ fn what_is_left_follows_from_what_the_restore_did() {
         assert_eq!((failed, renamed), (has_failed_database, is_renamed));
     }
 }
+
+#[test]
+fn after_completion_restore_discards_later_writes_if_all_are_given_up_and_approved() {
+    let mut scenario = recorded(HALT, 1);
+    assert_eq!(settles(&mut scenario), "completed");
+    assert_eq!(restore(&mut scenario, None), "LK3002");
+    assert_eq!(restore(&mut scenario, Some(UNCOUNTED)), "LK3005");
+    let (plan, _) = approval_subject(&scenario.group.state, latest(&scenario));
+    let approve = Command::Approve { plan, reference: String::new(), credential: None };
+    scenario.group.must(Some(&person("bea", Role::Approver)), approve);
+    assert_eq!(restore(&mut scenario, Some(UNCOUNTED)), "applied");
+    assert_eq!(consent(&scenario.until(RestoreDatabase)), None);
+    assert_eq!(settles(&mut scenario), "restored");
+    assert_eq!(restore(&mut scenario, Some(UNCOUNTED)), "LK3042");
+}

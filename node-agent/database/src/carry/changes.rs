@@ -255,7 +255,21 @@ impl Comparison {
         .map(drop)
     }
 
-    fn decide(self, buckets: &[u64], mut changes: Changes) -> Answer<Changes> {
+    fn decide(mut self, buckets: &[u64], mut changes: Changes) -> Answer<Changes> {
+        if self.columns.contains(&None) {
+            join(
+                &self.store,
+                [OF_BACKUP, &self.migrated, OF_LIVE],
+                &Buckets::Among(buckets),
+                |_, [backup, migrated, live]| {
+                    let mut values = backup.iter().flat_map(|line| line.3.iter().zip(&self.columns));
+                    let has_dropped_values =
+                        values.any(|(literal, place)| place.is_none() && literal != "null");
+                    self.merge.survey(&versions(&backup, &migrated, &live), has_dropped_values);
+                    Ok(())
+                },
+            )?;
+        }
         let (name, mut file) = (&self.table.pairing.migrated.name, None);
         let files = [OF_BACKUP, &self.migrated, OF_LIVE];
         join(&self.store, files, &Buckets::Among(buckets), |key, [backup, migrated, live]| {

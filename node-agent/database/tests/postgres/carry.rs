@@ -74,3 +74,20 @@ async fn every_kind_of_table_and_value_is_carried_and_large_objects_are_named() 
     );
     assert_eq!(site.read("select max(id) from kinds"), "4");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sequence_that_the_migration_has_replaced_gives_no_id_out_again() {
+    let bed = Bed::new();
+    bed.as_application(
+        "create table a (id serial primary key); create table b (id serial primary key); create table c (id int primary key);
+         create sequence old_ids",
+    );
+    let migration =
+        "alter table a rename to z; alter sequence a_id_seq rename to z_id_seq; create sequence shared;
+        alter table b alter id set default nextval('shared'); drop sequence old_ids; create sequence new_ids";
+    let mut site = Upgraded::by(bed, migration).await;
+    site.bed.as_application("insert into z default values; insert into b default values; insert into c values (nextval('new_ids'))");
+    assert_eq!(site.roll_back().await.kept, 3);
+    site.bed.as_application("insert into a default values; insert into b default values; insert into c values (nextval('old_ids'))");
+    assert_eq!(site.read("select (select max(id) from a), (select max(id) from b), max(id) from c"), "2|2|2");
+}

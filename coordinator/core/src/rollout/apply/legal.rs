@@ -73,7 +73,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::AutoReopen, None) => Possible,
         (C::AutoReopen, Some(_)) => NeedsNone,
         // A second `apply` is looked at further: the same plan attaches, another is told which one runs.
-        (C::Apply | C::Rollback, _) => Possible,
+        (C::Apply | C::Rollback, _) | (C::Restore, None) => Possible,
         (_, None) => NeedsRollout,
         // Settling and giving account is possible in every state, and so is tightening the lockout.
         (

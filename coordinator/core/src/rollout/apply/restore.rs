@@ -20,6 +20,12 @@ pub(super) fn restore(
     reason: &str,
     accept_loss: Option<u64>,
 ) -> Result<(), Rejection> {
+    if state.rollout.is_none()
+        && accept_loss == Some(UNCOUNTED)
+        && state.floor() >= crate::carry::CARRY_FEATURE
+    {
+        return after_completion(state, at, reason);
+    }
     let rollout = active(state)?;
     let (plan, has_begun) = (rollout.plan.clone(), rollout.way() == Direction::Restore);
     let keeping = Vec::from_iter(plan.targets.databases.keys().filter(|database| {
@@ -51,6 +57,17 @@ pub(super) fn restore(
     if let Course::Restore { decision, .. } = &mut rollout.course {
         decision.accept_loss = accept_loss;
     }
+    Ok(())
+}
+
+/// It needs the approvals of a rollback. Users are served, so the loss is accepted beforehand.
+fn after_completion(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), Rejection> {
+    let (mut next, id) = (state.clone(), crate::rollout::rollback::candidate(state, None)?.id);
+    super::rollback::reopen(&mut next, at, id, Some(at.actor(Right::Operate)?))?;
+    begin(&mut next, at, reason, Some(UNCOUNTED))?;
+    let record = active(&mut next)?.rollback.get_or_insert_default();
+    (record.discards, record.loss_accepted) = (true, true);
+    *state = next;
     Ok(())
 }
 

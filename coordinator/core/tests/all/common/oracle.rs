@@ -138,6 +138,9 @@ impl Oracle {
             }
             Command::Restore { accept_loss, .. } => {
                 self.renewed.clear();
+                if before.rollout.is_none() {
+                    (self.stayed, self.no_return) = (self.stayed_last.take(), rollout.no_return().is_some());
+                }
                 assert!(self.no_return, "a restore before the point of no return");
                 assert!(self.running.is_empty(), "a restore with a holder that is not proven out");
                 self.restoring = true;

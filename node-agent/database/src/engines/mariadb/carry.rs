@@ -29,9 +29,10 @@ use lockkeeper_core::carry::{
 use mysql_async::{Conn, prelude::Queryable as _};
 use std::collections::BTreeMap;
 
-/// The last column is null unless the table's time of its last write can be trusted: its second must be over.
+/// The history of a system-versioned table cannot be carried, so it gets no engine. The last column is null unless
+/// the table's time of its last write can be trusted: its second must be over.
 const TABLES: &str = "
-    select table_name, upper(engine), data_length,
+    select table_name, if(table_type = 'SYSTEM VERSIONED', '', upper(engine)), data_length,
            if({is_counted} and greatest(create_time, coalesce(update_time, create_time)) < now(), concat_ws(' ', create_time, update_time), null)
     from information_schema.tables where table_schema = {database} and table_type not in ('VIEW', 'SEQUENCE')";
 

@@ -2,6 +2,7 @@
 
 use super::{session::MariadbSession, sql};
 use crate::{Answer, carry::Positions};
+use std::collections::BTreeSet;
 
 const TABLES: &str = "
     select table_name, table_type = 'SEQUENCE', auto_increment from information_schema.tables
@@ -44,7 +45,12 @@ pub(super) async fn reached(inside: &MariadbSession) -> Answer<Positions> {
 /// The statements that move those of the session's database up to these positions, as far as their types allow.
 pub(super) async fn advancing(inside: &MariadbSession, positions: &[Positions]) -> Answer<Vec<String>> {
     let (types, mut statements) = (inside.texts::<3>(TYPES).await?, Vec::new());
-    for Counter { table, next, sequence } in counters(inside).await? {
+    let all = counters(inside).await?;
+    let known = BTreeSet::from_iter(all.iter().map(|counter| counter.table.clone()));
+    let new = Vec::from_iter(
+        positions.iter().flatten().filter(|(name, _)| !known.contains(*name)).map(|(_, to)| to),
+    );
+    for Counter { table, next, sequence } in all {
         let highest = || {
             let [_, kind, is_unsigned] = types.iter().find(|[name, ..]| *name == table)?;
             let sizes = [("tinyint", 7), ("smallint", 15), ("mediumint", 23), ("int", 31)];
@@ -54,7 +60,11 @@ pub(super) async fn advancing(inside: &MariadbSession, positions: &[Positions]) 
         let [step, lowest, highest] = sequence.unwrap_or_else(|| [1, 0, highest().unwrap_or(i128::MAX)]);
         // An increment of 0 stands for the server's.
         let direction = if step < 0 { -1 } else { 1 };
-        let reached = positions.iter().filter_map(|positions| positions.get(&table)?.parse::<i128>().ok());
+        let own = Vec::from_iter(positions.iter().filter_map(|positions| positions.get(&table)));
+        // One that the live database lacks may have been renamed or replaced by any new one, unless that is far ahead.
+        let is_gone = own.is_empty() && direction > 0;
+        let reached = if is_gone { &new } else { &own }.iter().filter_map(|to| to.parse::<i128>().ok());
+        let reached = reached.filter(|to| !is_gone || (*to < highest.min(1 << 31) / 2) || next >= 1 << 30);
         let ahead = reached.filter(|to| (lowest..=highest).contains(to) && (to - next) * direction > 0);
         statements.extend(ahead.max_by_key(|to| to * direction).map(|to| match sequence {
             Some(_) => format!("select setval({}, {to}, 0)", sql::name(&table)),

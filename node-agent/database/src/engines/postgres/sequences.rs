@@ -24,30 +24,42 @@ pub(super) async fn behind(session: &PostgresSession, positions: &str) -> Answer
     session.column(&format!("{ONE_WAY} {query}"), &[&positions]).await
 }
 
-/// Those that do not cycle, each under its own name and that of the column which owns it. A migration may rename either.
+/// Those that do not cycle, each under its own name and those of the columns that own or use it. A migration may change either.
 const NAMED: &str = "
-    with named as (
-        select c.oid, s.*, name from pg_sequences s join pg_namespace n on n.nspname = s.schemaname
-        join pg_class c on c.relnamespace = n.oid and c.relname = s.sequencename,
-        lateral (select c.oid::regclass::text union all
-                 select format('%s (%I)', d.refobjid::regclass, a.attname) from pg_depend d
-                 join pg_attribute a on a.attrelid = d.refobjid and a.attnum = d.refobjsubid
-                 where d.classid = 'pg_class'::regclass and d.objid = c.oid and d.deptype in ('a', 'i')) names (name)
+    with users (sequence, relation, number) as (
+        select objid, refobjid, refobjsubid from pg_depend where classid = 'pg_class'::regclass and deptype in ('a', 'i')
+        union select d.refobjid, f.adrelid, f.adnum from pg_depend d join pg_attrdef f on f.oid = d.objid
+        where d.classid = 'pg_attrdef'::regclass and d.refclassid = 'pg_class'::regclass),
+    names (oid, name) as (
+        select oid, oid::regclass::text from pg_class where relkind = 'S'
+        union all select sequence, format('%s (%I)', relation::regclass, attname) from users
+        join pg_attribute on attrelid = relation and attnum = number),
+    named as materialized (
+        select c.oid, s.*, name, coalesce(last_value, start_value::numeric - increment_by) as last
+        from pg_sequences s join pg_namespace n on n.nspname = s.schemaname
+        join pg_class c on c.relnamespace = n.oid and c.relname = s.sequencename join names on names.oid = c.oid
         where c.relpersistence <> 't' and not s.cycle)";
 
-/// The last value that each has handed out.
+/// One that the live database has under none of its names may have been renamed or replaced by any new one. A new one that has
+/// passed 2^30 is followed only from there on, because the old column may be an integer.
+const ADVANCING: &str = ",
+    reached as (select name, digits::numeric as value
+                from jsonb_array_elements($1::text::jsonb) attempt (positions), jsonb_each_text(positions) each (name, digits)),
+    matched as (select named.*, value from named join reached using (name))
+    select distinct on (oid) format('select setval(%s, %s)', oid, value) from (
+        table matched union all
+        select named.*, value from named, (select value from reached where name not in (select name from named)) new
+        where oid not in (select oid from matched) and increment_by > 0 and (value < 2^30 or last >= 2^30)) wanted
+    where value between min_value and max_value and has_sequence_privilege(oid, 'update') and (value - last) * increment_by > 0
+    order by oid, value * increment_by desc";
+
+/// The last value that each has handed out, or the one before its first.
 pub(super) async fn reached(session: &PostgresSession) -> Answer<Positions> {
-    let query = format!("{NAMED} select name, last_value::text from named where last_value is not null");
-    Ok(session.texts(&query).await?.into_iter().map(|[name, value]| (name, value)).collect())
+    let rows = session.texts(&format!("{NAMED} select name, last::text from named")).await?;
+    Ok(rows.into_iter().map(|[name, value]| (name, value)).collect())
 }
 
 /// The statements that move sequences up to these positions, as far as their types allow. Files and other systems remember the numbers.
 pub(super) async fn advancing(session: &PostgresSession, positions: &[Positions]) -> Answer<Vec<String>> {
-    let query = "select distinct on (oid) format('select setval(%s, %s)', oid, value)
-        from jsonb_array_elements($1::text::jsonb) attempt (positions), jsonb_each_text(positions) reached (name, digits)
-        join named using (name), lateral (select digits::numeric) number (value)
-        where value between min_value and max_value and has_sequence_privilege(oid, 'update')
-          and (value - coalesce(last_value, start_value::numeric - increment_by)) * increment_by > 0
-        order by oid, value * increment_by desc";
-    session.column(&format!("{NAMED} {query}"), &[&serde_json::json!(positions).to_string()]).await
+    session.column(&format!("{NAMED}{ADVANCING}"), &[&serde_json::json!(positions).to_string()]).await
 }
