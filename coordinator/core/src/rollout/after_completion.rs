@@ -215,7 +215,7 @@ impl Watch {
         };
         if lasted >= PERIOD_MAX || added.iter().any(|added| added.total >= 2 * ENOUGH && !fails(added)) {
             self.begin_again(now);
-            self.period = Some((now, counts)).filter(|_| self.paused.is_none());
+            self.period = self.paused.is_none().then_some((now, counts));
         } else if added.iter().all(fails) {
             self.seen = added.into_iter().chain([self.seen]).sum();
             (self.passed, self.period) = (self.passed + 1, None);

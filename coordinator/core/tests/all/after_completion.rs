@@ -247,7 +247,8 @@ fn any_doubt_about_a_member_or_the_balancer_only_raises_the_alarm() {
     fn all(facts: &mut Facts, state: HealthState) {
         facts.health.iter_mut().flatten().for_each(|(_, health)| health.state = state);
     }
-    let doubts: [(&str, fn(&mut Facts)); 9] = [
+    type Doubt = fn(&mut Facts);
+    let doubts: [(&str, Doubt); 9] = [
         ("a stopped member", |facts| n2(facts).state = HealthState::Stopped),
         ("a stopped site", |facts| all(facts, HealthState::Stopped)),
         ("checks fail everywhere", |facts| all(facts, HealthState::Failing)),

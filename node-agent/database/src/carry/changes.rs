@@ -1,7 +1,8 @@
 //! Finds what was written since the migration, and turns it into changes to the backup's rows.
 
 use super::{
-    Catalog, Source, Store,
+    Catalog, Source, Sql, Store,
+    passwords::{LITERAL_MAX, is_rehashed},
     record::{Record, altered, compared, rows_file},
     rows::{BUCKETS, Buckets, Compared, Line, Sums, differing, join, unexpected},
 };
@@ -147,6 +148,7 @@ impl<'r> Written<'r> {
                 _ => None,
             };
             let mut comparison = Comparison {
+                sql: live.catalog.sql,
                 store: store.clone(),
                 table: ChangedTable { pairing: pairing.clone(), file: format!("changes-{at}.jsonl") },
                 migrated: if pairing.is_as_backed_up { OF_BACKUP.to_owned() } else { rows_file(at) },
@@ -206,6 +208,7 @@ fn versions<'l>(backup: &'l [Line], migrated: &'l [Line], live: &'l [Line]) -> V
 
 /// Of one table.
 struct Comparison {
+    sql: &'static dyn Sql,
     store: Store,
     table: ChangedTable,
     /// The file with its rows after the migration.
@@ -279,6 +282,11 @@ impl Comparison {
                 | (Decision::Replace { changes: rows, .. }, Some(reason)) => {
                     changes.report.lose(name, Some(rows), reason);
                 }
+                (Decision::Replace { rows, changes: count }, None)
+                    if self.rehashes(&rows, &backup, &live) =>
+                {
+                    changes.report.lose(name, Some(count), Reason::Converted);
+                }
                 (Decision::Replace { rows, changes }, None) => {
                     let file = match &mut file {
                         Some(file) => file,
@@ -305,6 +313,17 @@ impl Comparison {
             changes.tables.push(self.table);
         }
         Ok(changes)
+    }
+
+    /// Whether an update gives a password's hash another scheme. It may also be a new password, so it is not dropped silently.
+    fn rehashes(&self, rows: &[Outcome], backup: &[Line], live: &[Line]) -> bool {
+        let ([Outcome::Updated(taken)], [backup], [live]) = (rows, backup, live) else { return false };
+        let text =
+            |literal: &String| (literal.len() <= LITERAL_MAX).then(|| self.sql.text(literal)).flatten();
+        self.columns.iter().zip(&backup.3).any(|(place, old)| {
+            let new = place.filter(|place| taken.contains(place)).and_then(|place| live.3.get(place));
+            new.and_then(text).zip(text(old)).is_some_and(|(new, old)| is_rehashed(&old, &new))
+        })
     }
 
     /// The literals of a row of the result, and its hashes.

@@ -7,6 +7,7 @@
 pub(crate) mod apply;
 pub(crate) mod changes;
 mod files;
+mod passwords;
 pub(crate) mod record;
 mod rows;
 
@@ -73,6 +74,9 @@ pub trait Sql: Send + Sync {
 
     /// The value as a literal.
     fn literal(&self, column: &ColumnShape) -> String;
+
+    /// What such a literal holds, if that is text. Its escapes may remain.
+    fn text(&self, literal: &str) -> Option<String>;
 
     /// Whether a number is among very many.
     fn is_among(&self, number: &str, list: &str) -> String {

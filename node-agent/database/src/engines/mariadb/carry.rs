@@ -123,6 +123,10 @@ impl Sql for Expressions {
         };
         format!("ifnull(concat({literal}), 'null')")
     }
+
+    fn text(&self, literal: &str) -> Option<String> {
+        String::from_utf8(hex::decode(literal.split_once("x'")?.1.strip_suffix('\'')?).ok()?).ok()
+    }
 }
 
 /// Equal texts: the same server, which has not restarted.

@@ -128,6 +128,10 @@ impl Sql for Expressions {
         unless_null(column, &quoted, "null")
     }
 
+    fn text(&self, literal: &str) -> Option<String> {
+        Some(literal.strip_prefix("E'")?.strip_suffix('\'')?.to_owned())
+    }
+
     fn is_among(&self, number: &str, list: &str) -> String {
         format!("({number}) in (select pg_catalog.unnest('{{{list}}}'::bigint[]))")
     }

@@ -71,7 +71,7 @@ impl Table {
         let dropped = self.dropped.map(|(column, _)| column);
         let is_key = |column: &str| match self.key.is_empty() {
             true => Some(column) != dropped,
-            false => self.key.iter().any(|key| *key == column),
+            false => self.key.contains(&column),
         };
         let mut groups = BTreeMap::<Row, Versions>::new();
         for (side, rows) in sides.into_iter().enumerate() {
