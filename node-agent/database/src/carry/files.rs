@@ -126,7 +126,7 @@ impl Lines {
     /// `must_last`: whether it is needed after a power failure.
     pub fn finish(mut self, must_last: bool) -> Answer<()> {
         let synced =
-            self.file.flush().and_then(|()| if must_last { self.file.get_ref().sync_all() } else { Ok(()) });
+            self.file.flush().and_then(|()| if must_last { durable::sync_file(&self.path) } else { Ok(()) });
         synced.map_err(|error| place("write", &self.path, &error))
     }
 }
