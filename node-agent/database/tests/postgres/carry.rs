@@ -91,3 +91,13 @@ async fn a_sequence_that_the_migration_has_replaced_gives_no_id_out_again() {
     site.bed.as_application("insert into a default values; insert into b default values; insert into c values (nextval('old_ids'))");
     assert_eq!(site.read("select (select max(id) from a), (select max(id) from b), max(id) from c"), "2|2|2");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_tables_that_the_migration_has_changed_are_recorded() {
+    let site =
+        Upgraded::by(Bed::new(), "update metadata set value = '26'; alter table record add tag int").await;
+    let files = walkdir::WalkDir::new(site.bed.home()).into_iter().flatten();
+    let recorded = files.filter(|file| file.file_name().to_string_lossy().starts_with("migrated-")).count();
+    // Before version 15 the counters prove nothing.
+    assert_eq!(recorded == 1, major() >= 15, "{recorded}");
+}

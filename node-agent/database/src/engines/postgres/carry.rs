@@ -244,8 +244,9 @@ impl Carrier<ConnectedServers> for Postgres {
             .run("set idle_in_transaction_session_timeout = 0; set work_mem = '64MB'; set jit = off")
             .await?;
         let standby = || DatabaseCode::Primary.refuse(format!("{} has become a standby", session.instance));
-        let means = Confined::begin(&session, None).await?.into_means().ok_or_else(standby)?;
+        // First, because the transaction switches the write counters off, and no table would have a mark.
         let (catalog, anywhere) = (catalog(found, &session).await?, session.value(ANYWHERE, &[]).await?);
+        let means = Confined::begin(&session, None).await?.into_means().ok_or_else(standby)?;
         Ok(Source { catalog, reader: Box::new(TableReader { session, means, anywhere }) })
     }
 
