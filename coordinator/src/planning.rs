@@ -315,7 +315,7 @@ pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<Str
         trials.forget_newer();
     }
     if state.floor() < lockkeeper_core::rollout::files::RENAMES_FEATURE {
-        trials.forget_renames();
+        trials.forget_newest();
     }
     let (proven, earlier) = (proven(state), earlier(state));
     let schema_must_change = state.floor() < lockkeeper_core::rollout::automatic::UNATTENDED_FEATURE;

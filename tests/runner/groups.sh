@@ -129,7 +129,7 @@ run_group() {
     # tests/packages takes the program that ships, which is built for old distributions.
     each 'env -u LOCKKEEPER_BIN tests/packages' tests/installing 'tests/installing guide' 'tests/installing update 0.'{1,4}.0 'tests/existing-sites earlier-0.3.0 earlier-0.4.0 earlier-0.5.0'
     ;;
-  releases) tests/existing-sites deb rpm podman files guard asked untrusted removal rolling-nginx rolling-health changed ;;
+  releases) tests/existing-sites deb rpm podman files guard asked untrusted removal rolling-nginx rolling-health changed workers ;;
   large-releases) tests/existing-sites large-deb large-in-place large-directories large-postgres large-mariadb ;;
   real-products) tests/real-products ;;
   windows) each 'tests/windows types' tests/windows 'tests/windows self-test' 'tests/windows products' ;;

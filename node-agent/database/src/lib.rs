@@ -39,4 +39,8 @@ pub use shared::{
     means::{Means, ProgramEnd, ProgramRun, Programs, Secrets},
     refusal::{Answer, DatabaseCode, Refusal},
 };
-pub use trial::{Arrivals, Copied, Copier, TrialCopy, disks::Disks};
+pub use trial::{
+    Arrivals, Copied, Copier, TrialCopy,
+    disks::Disks,
+    rollback::{BeforeMigration, MigrationRecord},
+};

@@ -20,6 +20,7 @@ from .removal import removal
 from .site import ROLLBACK, Site, Users, serve
 from .sized import sized
 from .untrusted import untrusted
+from .workers import workers
 
 
 def shipped(kind: str, site: Site) -> None:
@@ -179,6 +180,7 @@ CASES = {
     **{f"pause-{engine}": partial(added_outage, engine) for engine in ["postgres", "mariadb"]},
     "guard": guard,
     "changed": changed,
+    "workers": workers,
     "odd": odd,
     "asked": asked,
     **{f"earlier-{release}": partial(earlier, release) for release in ["0.3.0", "0.4.0", "0.5.0"]},

@@ -3,7 +3,9 @@
 use super::paint::Paint;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::trial::{PageStatus, StartState, Trial, TrialPart, TrialReport, TrialVerdict, Tried, size},
+    plan::trial::{
+        PageStatus, RollbackTrial, StartState, Trial, TrialPart, TrialReport, TrialVerdict, Tried, size,
+    },
 };
 
 /// What is being done, a line for each database.
@@ -89,6 +91,7 @@ fn came(trial: &Trial, paint: Paint) -> String {
 
 fn doing(trial: &Trial) -> &'static str {
     match &trial.report {
+        report if report.rollback == Some(RollbackTrial::UnderWay) => "rehearsing the rollback",
         report if report.start.is_some() => "starting the new release",
         report if report.staging => "installing the new release in the sandbox",
         _ => told(trial, trial.part),
@@ -123,6 +126,7 @@ fn report(report: &TrialReport, output: &str) -> Vec<String> {
             "warning: the health check also passes without the database; prefer one that uses it".to_owned()
         }
     }));
+    lines.extend(report.rollback.as_ref().map(RollbackTrial::text));
     lines.extend(report.refused.iter().map(|what| format!("refused by the sandbox: {what}")));
     lines.extend(report.written.as_ref().and_then(|written| written.summary()));
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));

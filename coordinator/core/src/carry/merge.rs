@@ -168,6 +168,12 @@ impl Merge {
         }
     }
 
+    /// Whether the sample leaves a place for a new row that has a value in each column.
+    pub fn takes_new_rows(&self) -> bool {
+        let further = self.fill.iter().map(|fill| fill.as_deref().unwrap_or_default());
+        self.may_insert(&std::iter::repeat_n("", self.shared).chain(further).collect()).is_ok()
+    }
+
     fn may_insert(&self, live: &Hashes<'_>) -> Result<(), Reason> {
         let fits = !self.has_new_keys() && live.iter().enumerate().all(|(at, hash)| self.may_take(at, hash));
         if fits { Ok(()) } else { Err(Reason::Converted) }

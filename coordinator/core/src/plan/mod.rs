@@ -157,7 +157,7 @@ impl Plan {
                 self.steps.len(),
                 crate::wording::step_title(step.action.kind()),
                 step.target,
-                report::later_writes(self)
+                report::later_writes(self, &BTreeMap::new())
                     .map(|writes| format!("\nA rollback {writes}."))
                     .unwrap_or_default()
             ),
@@ -392,6 +392,9 @@ pub struct PlanPolicy {
     /// Tables that the new release writes by itself. Their rows do not keep it from being rolled back automatically.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exempt_tables: BTreeMap<DatabaseName, Vec<String>>,
+    /// The databases whose later writes have kept the old release from starting in the trial. A rollback does not keep them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub discards_writes: BTreeSet<DatabaseName>,
     /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_rolling: bool,

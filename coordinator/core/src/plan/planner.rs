@@ -95,6 +95,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
         trial::let_unchanged_versions_stay(&mut plan);
     }
     plan.policy.exempt_tables = trial::exempt_tables(&plan, &input.observed.trials, &input.cluster.trial);
+    plan.policy.discards_writes = trial::discarding(&plan, &input.observed.trials);
     let timed =
         input.timings.map(|_| auto::Timed::Rehearsal).or_else(|| trial::timed(&plan, &input.observed.trials));
     auto::derive(&mut plan, input.cluster, timed);
@@ -108,6 +109,8 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     may.warnings.extend(super::manual::warning(&plan, input.cluster));
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);
     (report.tried, report.is_timed_by_trial, report.backups) = (tried, is_timed_by_trial, backups);
+    report.rollback =
+        super::report::later_writes(&plan, &trial::rollbacks(&plan, &input.observed.trials).collect());
     report.earlier = earlier.map(|timings| format!("{} -> {}", timings.from, timings.to));
     Ok((plan, report))
 }
@@ -242,6 +245,7 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
         on_failure: if is_upgrade { policy.on_failure } else { crate::spec::OnFailure::Halt },
         longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy.stops_all_members()),
         exempt_tables: Default::default(),
+        discards_writes: Default::default(),
         prefer_rolling: policy.prefer_rolling && is_upgrade,
         settle_in_service: policy.settle_in_service && is_upgrade && input.strategy.stops_all_members(),
         keep_upgrades: policy.keep_upgrades,

@@ -1,6 +1,6 @@
 //! What a plan says to people: what will happen, what cannot be undone, how long, which temporary changes it makes.
 //!
-//! Made from the plan alone, so that `plan show` of a file says what `plan` said; only warnings and voters come from
+//! Made from the plan alone, so that `plan show` of a file says what `plan` said; only warnings, trials and voters come from
 //! the planner's facts.
 
 mod forecast;
@@ -10,7 +10,7 @@ mod table;
 mod text;
 mod words;
 
-use super::{Action, ChangeKey, Plan, Step, Strategy, limits::REGRANTS_MAX};
+use super::{Action, ChangeKey, Plan, Step, Strategy, limits::REGRANTS_MAX, trial::RollbackTrial};
 use crate::{
     fault::{Fault, FaultCode},
     ids::{ClusterName, DatabaseName, MemberName, PlanHash, ProfileName, StepId},
@@ -180,7 +180,7 @@ impl PlanReport {
             lines: lines::forward(plan),
             undo: lines::back(plan, &plan.undo),
             restore: lines::back(plan, &plan.restore),
-            rollback: later_writes(plan),
+            rollback: later_writes(plan, &BTreeMap::new()),
             forecast,
             hold: hold::forecasts(plan),
             client_wait: ClientWait::of(plan),
@@ -225,17 +225,25 @@ impl PlanReport {
 }
 
 /// Such as `keeps later writes`.
-pub(super) fn later_writes(plan: &Plan) -> Option<String> {
-    let mut by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+pub(super) fn later_writes(plan: &Plan, tried: &BTreeMap<DatabaseName, &RollbackTrial>) -> Option<String> {
+    let mut by_words: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for name in plan.targets.databases.keys().filter(|name| plan.restore_step(name).is_some()) {
-        by_reason.entry(plan.why_writes_are_discarded(name)).or_default().push(name.as_str());
+        let words = match (plan.why_writes_are_discarded(name), tried.get(name)) {
+            (Some(why), _) => ("DISCARDS", format!(": {why}")),
+            (None, Some(RollbackTrial::Passed(kept))) => (
+                "keeps",
+                format!(
+                    " that have a place in the old schema{}; the trial has rehearsed it",
+                    kept.exceptions()
+                ),
+            ),
+            (None, _) => ("keeps", " that have a place in the old schema".to_owned()),
+        };
+        by_words.entry(words).or_default().push(name.as_str());
     }
-    let each = by_reason.iter().map(|(why, names)| {
-        let to = if by_reason.len() > 1 { format!(" to {}", names.join(", ")) } else { String::new() };
-        match why {
-            None => format!("keeps later writes{to} that have a place in the old schema"),
-            Some(why) => format!("DISCARDS later writes{to}: {why}"),
-        }
+    let each = by_words.iter().rev().map(|((verb, rest), names)| {
+        let to = if by_words.len() > 1 { format!(" to {}", names.join(", ")) } else { String::new() };
+        format!("{verb} later writes{to}{rest}")
     });
     each.reduce(|all, next| format!("{all}; {next}"))
 }

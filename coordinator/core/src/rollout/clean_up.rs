@@ -263,6 +263,7 @@ pub fn make(
             on_failure: crate::spec::OnFailure::Halt,
             longest_outage: None,
             exempt_tables: BTreeMap::new(),
+            discards_writes: Default::default(),
             prefer_rolling: false,
             settle_in_service: false,
             keep_upgrades: None,

@@ -39,6 +39,13 @@ impl AcceptedLoss {
 impl Plan {
     /// Why a rollback of this plan cannot keep later writes to a database; none if it can.
     pub fn why_writes_are_discarded(&self, database: &DatabaseName) -> Option<&'static str> {
+        let is_refused = self.policy.discards_writes.contains(database);
+        self.cannot_keep_writes(database)
+            .or(is_refused.then_some("the old release did not start with them in the trial"))
+    }
+
+    /// The same, whatever a trial has found.
+    pub(crate) fn cannot_keep_writes(&self, database: &DatabaseName) -> Option<&'static str> {
         let spec = self.targets.databases.get(database);
         if !spec.is_some_and(|spec| spec.engine.capabilities().keeps_later_writes) {
             return Some("Lockkeeper cannot keep them on this engine");

@@ -40,10 +40,8 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
             trial.report.lost_rows = None;
             trial.report.forget_newer();
         }
-        if let Some(written) =
-            trial.report.written.as_mut().filter(|_| state.floor() < super::files::RENAMES_FEATURE)
-        {
-            written.forget_renames();
+        if state.floor() < super::files::RENAMES_FEATURE {
+            trial.report.forget_newest();
         }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));

@@ -37,7 +37,7 @@ install -d -m 755 "$2"
 const SHOW: &str = r#"show() { if [ -d "$1" ]; then mkdir -p "$2"; else mkdir -p "${2%/*}"; touch "$2"; fi; mount --rbind "$1" "$2"; }"#;
 
 /// What an image says of how it is run.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Config {
     env: Option<Vec<String>>,
@@ -47,6 +47,7 @@ struct Config {
     working_dir: String,
 }
 
+#[derive(Clone)]
 pub(crate) struct UnpackedImage {
     pub(crate) directory: PathBuf,
     config: Config,

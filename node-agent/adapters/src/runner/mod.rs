@@ -230,7 +230,7 @@ async fn unit(
             {
                 examined.took = Some(clock::boot().since(started));
                 tokio::select! {
-                    () = Box::pin(examination.run(probes, || forwarders.cut(), &mut examined)) => {}
+                    () = Box::pin(examination.run(probes, |is_cut| forwarders.cut(is_cut), &mut examined)) => {}
                     () = agent_gone(&mut agent, job.on_agent_loss) => end = End::AgentLost,
                     never = tails.follow() => end = never,
                 }

@@ -1,9 +1,9 @@
-//! What the runner in a sandbox finds out about a new release besides its health check.
+//! What the runner in a sandbox finds out about a release besides its health check.
 
 use crate::{
     exec::{Job, direct},
     probe::{self, ProbeResult, Surroundings},
-    spawn::transcript::masked,
+    spawn::{End, transcript::masked},
     template::Values,
 };
 use lockkeeper_agent::host::Failure;
@@ -23,6 +23,9 @@ pub const FILE: &str = "examined.json";
 
 const SMOKE_WITHIN: Millis = Millis::from_secs(300);
 
+/// For so long workers and the jobs of timers are watched.
+const WORKERS_WATCHED: Millis = Millis::from_secs(8);
+
 /// How often, and how far apart, the health check has to pass without the database.
 const CUT_ROUNDS: (u32, Duration) = (5, Duration::from_millis(400));
 
@@ -38,6 +41,32 @@ pub struct Examination {
     /// Its declared account; empty for none.
     #[serde(default)]
     pub smoke_user: String,
+    /// Whether the health check is tried without the database.
+    pub cuts_database: bool,
+    pub workers: Vec<Worker>,
+}
+
+/// A further service of the application, or the job of one of its timers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Worker {
+    pub unit: String,
+    pub argv: Vec<String>,
+    pub env: BTreeMap<String, String>,
+}
+
+impl Worker {
+    /// Its failure, and what it has printed. One that is still at work has not failed.
+    async fn watch(&self) -> (Result<(), Failure>, String) {
+        let job = Job { env: self.env.clone(), ..Job::look(self.argv.clone(), WORKERS_WATCHED) };
+        match direct::run(&job).await {
+            Ok(ran) => {
+                let printed = format!("== {}\n{}{}", self.unit, ran.stdout, ran.stderr);
+                let is_at_work = ran.end == End::TimedOut;
+                (if is_at_work { Ok(()) } else { ran.without_output().check_exit(&self.unit, &[]) }, printed)
+            }
+            Err(failure) => (Err(failure), String::new()),
+        }
+    }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -51,7 +80,10 @@ pub struct Examined {
     /// With the statuses of both releases.
     pub pages: Vec<PageStatus>,
     pub smoke: Option<Result<(), Failure>>,
-    pub smoke_output: String,
+    /// Of the smoke test and the workers.
+    pub output: String,
+    /// By unit.
+    pub workers: BTreeMap<String, Result<(), Failure>>,
     /// Whether the health check failed without the database.
     pub needs_database: Option<bool>,
 }
@@ -69,8 +101,8 @@ pub(crate) async fn passes(probes: &[Probe]) -> Option<bool> {
 }
 
 impl Examination {
-    /// Examines an application that has passed `probes`. `cut` takes the database away, which is done last.
-    pub(crate) async fn run(&self, probes: &[Probe], cut: impl FnOnce(), found: &mut Examined) {
+    /// Examines an application that has passed `probes`. `cut` takes the database away, and gives it back.
+    pub(crate) async fn run(&self, probes: &[Probe], cut: impl Fn(bool), found: &mut Examined) {
         let origin = origin(probes).unwrap_or_default();
         found.pages.clone_from(&self.pages);
         if probe::page::compare(probes, &mut found.pages).await.is_some() {
@@ -81,7 +113,7 @@ impl Examination {
             job.env.insert("LOCKKEEPER_TRIAL_URL".to_owned(), origin);
             let ran = direct::run(&job).await;
             let printed = ran.iter().map(|ran| format!("== trial.smoke\n{}{}", ran.stdout, ran.stderr));
-            found.smoke_output = masked(printed.collect::<String>().as_bytes());
+            found.output = masked(printed.collect::<String>().as_bytes());
             if found
                 .smoke
                 .insert(ran.and_then(|ran| ran.without_output().check_exit("trial.smoke", &[])))
@@ -90,9 +122,15 @@ impl Examination {
                 return;
             }
         }
-        if probes.iter().any(Probe::is_repeatable) {
-            cut();
+        let watched = futures::future::join_all(self.workers.iter().map(Worker::watch)).await;
+        for (worker, (result, printed)) in self.workers.iter().zip(watched) {
+            found.workers.insert(worker.unit.clone(), result);
+            found.output += &masked(printed.as_bytes());
+        }
+        if self.cuts_database && probes.iter().any(Probe::is_repeatable) {
+            cut(true);
             found.needs_database = Some(fails_soon(probes).await);
+            cut(false);
         }
     }
 }

@@ -104,6 +104,9 @@ pub(crate) fn enter(dir: &Path) -> io::Result<Apart> {
     // Whatever serves users on this host comes first: for the processor, and for the memory that is there.
     rustix::process::nice(crate::spawn::priority::NICE)?;
     fs::write("/proc/self/oom_score_adj", FIRST_TO_GO)?;
+    if apart.last_pid > 0 {
+        let _not_in_every_kernel = fs::write("/proc/sys/kernel/ns_last_pid", apart.last_pid.to_string());
+    }
     chroot(&root)?;
     std::env::set_current_dir("/")?;
     fs::write(SANDBOX_MARK, "")?;
@@ -332,8 +335,8 @@ pub(crate) struct Forwarders {
 
 impl Forwarders {
     /// Ends all sessions, and later ones at once. They are still accepted, since a refusal would be blamed on the sandbox.
-    pub(crate) fn cut(&self) {
-        self.is_cut.send_replace(true);
+    pub(crate) fn cut(&self, is_cut: bool) {
+        self.is_cut.send_replace(is_cut);
     }
 }
 

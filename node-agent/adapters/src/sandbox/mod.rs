@@ -67,6 +67,9 @@ pub struct Apart {
     /// Files of that release that the site has deleted from the one in use.
     #[serde(default)]
     pub deleted: Vec<PathBuf>,
+    /// Process ids begin above this, so that a pid file of an earlier command names no process.
+    #[serde(default)]
+    pub last_pid: u32,
     /// What to find out about the application that the command starts.
     #[serde(default)]
     pub examination: Option<examination::Examination>,

@@ -31,6 +31,11 @@ pub(crate) fn reload() -> std::io::Result<()> {
     if is_running() { crate::spawn::blocking::run(&["systemctl", "daemon-reload"]) } else { Ok(()) }
 }
 
+/// The units that these timers start.
+pub(crate) async fn triggered_by(timers: &[String]) -> Vec<String> {
+    ask::show(timers, "Triggers").await.iter().flatten().flat_map(|timer| timer.list("Triggers")).collect()
+}
+
 /// How systemd ends a unit's processes, such as `control-group`.
 pub(crate) async fn kill_mode(unit: &str) -> Option<String> {
     let shown =

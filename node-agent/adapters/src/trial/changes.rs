@@ -9,6 +9,7 @@ use lockkeeper_core::{
     plan::trial::WrittenFiles,
     rollout::files::{CARRIED_MAX, carried_size},
 };
+use lockkeeper_database::shared::durable::{remove_dir_if_there, remove_file_if_there};
 use lockkeeper_platform::{fs::MetadataExt as _, handle::path_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -130,6 +131,16 @@ impl Layers {
             .zip(next)
             .filter(|(path, next)| next.is_none_or(|next| !next.starts_with(path)))
             .map(|(path, _)| path)
+    }
+
+    /// Removes from `layers` all that they held at this reading, so that the host's files show again. What was written to other paths
+    /// since then stays.
+    pub(super) fn take_back(&self, layers: &Path) -> std::io::Result<()> {
+        let is_changed = |path: &Path| self.seen.get(path).is_some_and(|seen| *seen != Seen::Passed);
+        for (_, kept, found) in Vec::from_iter(all_entries(layers).filter(|(path, ..)| is_changed(path))) {
+            if found.is_dir() { remove_dir_if_there(&kept) } else { remove_file_if_there(&kept) }?;
+        }
+        Ok(())
     }
 
     /// What an install command has written that the release may need.

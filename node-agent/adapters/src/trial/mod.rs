@@ -5,6 +5,7 @@ mod changes;
 mod local;
 mod new_release;
 mod release;
+mod rollback;
 mod run;
 mod space;
 mod start;

@@ -12,30 +12,50 @@ use crate::{
     probe::page,
     sandbox::{
         Apart,
-        examination::{self, Examination, Examined},
+        examination::{self, Examination, Examined, Worker},
     },
     spawn::{End, spool::read_json, transcript},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::{
     action::OnAgentLoss,
-    trial::{StartState, TrialStart, written_tables},
+    trial::{PageStatus, StartState, TrialStart, written_tables},
 };
-use lockkeeper_core::wording;
+use lockkeeper_core::{time::Millis, wording};
 use std::{collections::BTreeMap, path::PathBuf};
 
 const CUT: &str = "== at the end the database was cut off on purpose, to test the health check\n";
 
+/// One start of a release.
+pub(super) struct Started {
+    dir: CommandDir,
+    end: End,
+    healthy: Result<(), Failure>,
+    pub examined: Examined,
+}
+
+impl Started {
+    /// Whether its health check, its pages and the smoke test have passed.
+    pub(super) fn result(&self) -> Result<(), Failure> {
+        let broken = self.examined.pages.iter().find(|page| page.is_broken());
+        let pages = broken.map_or(Ok(()), |page| Err(HostCode::CommandFailed.failure(page.text())));
+        self.healthy.clone().and(pages).and(self.examined.smoke.clone().unwrap_or(Ok(())))
+    }
+}
+
+/// A start in which workers have failed. The old release has to show whether they work in a sandbox at all.
+pub(super) struct FailedWorkers {
+    started: Started,
+    pub workers: Vec<Worker>,
+}
+
 impl Run<'_> {
-    pub(super) async fn start(&self, sandbox: Apart, start: &TrialStart) -> Outcome<()> {
-        let job = match self.start_job(&sandbox, start).await? {
-            Ok(job) => {
-                let until = job.until.clone().unwrap_or_else(|| start.until.clone());
-                Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }.until(Some(until))
-            }
+    pub(super) async fn start(&self, sandbox: &Apart, start: &TrialStart) -> Outcome<Option<FailedWorkers>> {
+        let job = match self.start_job(sandbox, start).await? {
+            Ok(job) => job,
             Err(why) => {
                 self.not_started(&format!("{why}; name a command as trial.start"));
-                return Ok(());
+                return Ok(None);
             }
         };
         self.report(|report| report.start = Some(StartState::Starting));
@@ -44,26 +64,105 @@ impl Run<'_> {
             marks.push((run, run.copy.write_marks().await.ok()));
         }
         self.copy.admit_application();
-        let (dir, layers) = (self.directory("start", "start of the new release")?, self.layers());
-        let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
-        let examination = Some(self.examination(start).await);
-        let sandbox = Apart { switches: start.switches.clone(), daemon: true, examination, ..sandbox };
-        let result = self.run(sandbox, &dir, &job).await?;
-        if let (End::NotStarted(why), Some(argv)) = (&result.end, &self.order.setup.settings.start) {
+        let first =
+            self.launch(sandbox, (start, job), "the new release", self.examination(start).await).await?;
+        if let (End::NotStarted(why), Some(argv)) = (&first.end, &self.order.setup.settings.start) {
             self.report(|report| report.start = None);
             return Err(open(
                 HostCode::NotApart.failure(format!("trial.start: {}: {why}", wording::command(argv))),
             ));
         }
+        self.verdict(&first)?;
+        drop(first);
+        for (run, marks) in marks {
+            run.note_start_writes(marks).await;
+        }
+        self.start_a_second_time(sandbox, start).await
+    }
+
+    /// What a release does at its start may work only once. Its workers run now, so that their writes are not taken for its own.
+    async fn start_a_second_time(
+        &self,
+        sandbox: &Apart,
+        start: &TrialStart,
+    ) -> Outcome<Option<FailedWorkers>> {
+        let mut workers = self.workers(start).await;
+        let has_started_twice = self.upgrades().any(|step| step.until.is_some());
+        if has_started_twice && workers.is_empty() {
+            return Ok(None);
+        }
+        let what = "the new release, started a second time,";
+        let Ok(started) = self.start_again(sandbox, start, what, &workers).await? else { return Ok(None) };
+        if started.result().is_err() {
+            self.report(|report| report.start = Some(StartState::Unhealthy));
+        }
+        self.judge(&started)?;
+        workers.retain(|worker| started.examined.workers.get(&worker.unit).is_some_and(Result::is_err));
+        Ok((!workers.is_empty()).then_some(FailedWorkers { started, workers }))
+    }
+
+    /// Starts a release, and asks for the pages of the first start. The inner error says why it cannot be started.
+    pub(super) async fn start_again(
+        &self,
+        sandbox: &Apart,
+        start: &TrialStart,
+        what: &str,
+        workers: &[Worker],
+    ) -> Outcome<Result<Started, String>> {
+        let mut start = start.clone();
+        start.until.settle = Millis(0);
+        let pages = self.report(|report| report.pages.iter().map(PageStatus::before).collect());
+        let examination = Examination {
+            pages: pages.unwrap_or_default(),
+            workers: workers.to_vec(),
+            ..Examination::default()
+        };
+        match self.start_job(sandbox, &start).await? {
+            Ok(job) => self.launch(sandbox, (&start, job), what, examination).await.map(Ok),
+            Err(why) => Ok(Err(why)),
+        }
+    }
+
+    async fn launch(
+        &self,
+        sandbox: &Apart,
+        (start, job): (&TrialStart, Job),
+        what: &str,
+        examination: Examination,
+    ) -> Outcome<Started> {
+        let until = job.until.clone().unwrap_or_else(|| start.until.clone());
+        let job = Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }.until(Some(until));
+        let title = format!("start of {}", what.trim_end_matches(','));
+        let (dir, layers) = (self.directory("start", &title)?, self.layers());
+        let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
+        let (switches, examination) = (start.switches.clone(), Some(examination));
+        let sandbox = Apart { switches, daemon: true, examination, shares_data: None, ..sandbox.clone() };
+        let result = self.run(sandbox, &dir, &job).await?.without_output();
         let examined = read_json(&dir.path.join(examination::FILE)).map_err(|error| open(error.into()))?;
         let examined: Examined = examined.unwrap_or_default();
         let shown = PathBuf::from(&start.until.log);
         let logged = blocking(move || Ok(logs.added(&shown))).await.map_err(open)?;
         let cut = if examined.needs_database.is_some() { CUT } else { "" };
-        append(&dir.path.join(transcript::FILE), &(logged + &examined.smoke_output + cut));
-        self.verdict(&dir, result.without_output().check_exit("the new release", &[]), examined)?;
-        for (run, marks) in marks {
-            run.note_start_writes(marks).await;
+        append(&dir.path.join(transcript::FILE), &(logged + &examined.output + cut));
+        Ok(Started { dir, healthy: result.check_exit(what, &[]), end: result.end, examined })
+    }
+
+    /// A worker fails the trial if the same one of the `old` release has worked.
+    pub(super) fn judge_workers(&self, failed: &FailedWorkers, old: &Examined) -> Outcome<()> {
+        for (unit, result) in &failed.started.examined.workers {
+            match result {
+                Ok(()) => {}
+                Err(_) if old.workers.get(unit) == Some(&Ok(())) => {
+                    return self.with_verdict(&failed.started.dir, result.clone());
+                }
+                Err(failure) => {
+                    let note = format!(
+                        "{}, but the old release's was not seen to work in the sandbox either",
+                        failure.message()
+                    );
+                    self.report(|report| report.notes.push(note));
+                }
+            }
         }
         Ok(())
     }
@@ -93,32 +192,34 @@ impl Run<'_> {
         let mut pages = page::survey(&start.until.probes, &settings.page_paths(&start.until.probes)).await;
         // Not every application speaks HTTP.
         pages.retain(|page| page.old.is_some() || settings.pages.is_some());
-        Examination { pages, smoke: settings.smoke.clone(), smoke_user: settings.smoke_user.clone() }
+        let (smoke, smoke_user) = (settings.smoke.clone(), settings.smoke_user.clone());
+        Examination { pages, smoke, smoke_user, cuts_database: true, workers: Vec::new() }
     }
 
-    fn verdict(&self, dir: &CommandDir, healthy: Result<(), Failure>, examined: Examined) -> Outcome<()> {
-        let Examined { cannot_fail, busy, took, pages, smoke, needs_database, .. } = examined;
-        if cannot_fail && healthy.is_ok() {
+    fn verdict(&self, first: &Started) -> Outcome<()> {
+        let Started { healthy, examined, .. } = first;
+        if examined.cannot_fail && healthy.is_ok() {
             self.report(|report| report.start = None);
             return Err(open(HostCode::NotApart.failure(
                 "the health check passes while the application is not running, so it proves nothing; use one that \
                  asks the application",
             )));
         }
-        let broken = pages
-            .iter()
-            .find(|page| page.is_broken())
-            .map(|page| HostCode::CommandFailed.failure(page.text()));
         self.report(|report| {
             report.start = Some(if healthy.is_ok() { StartState::Healthy } else { StartState::Unhealthy });
-            (report.start_took, report.pages, report.check_needs_database) = (took, pages, needs_database);
-            report.smoke = smoke.as_ref().map(Result::is_ok);
+            (report.start_took, report.check_needs_database) = (examined.took, examined.needs_database);
+            (report.pages, report.smoke) =
+                (examined.pages.clone(), examined.smoke.as_ref().map(Result::is_ok));
         });
+        self.judge(first)
+    }
+
+    fn judge(&self, started: &Started) -> Outcome<()> {
+        let Examined { busy, smoke, .. } = &started.examined;
         let smoke_is_missing =
-            matches!(&smoke, Some(Err(failure)) if failure.code == HostCode::CommandNotStarted.as_str());
-        let result = healthy.and(broken.map_or(Ok(()), Err)).and(smoke.unwrap_or(Ok(())));
-        match self.with_verdict(dir, result) {
-            Err((_, failure)) if busy => {
+            matches!(smoke, Some(Err(failure)) if failure.code == HostCode::CommandNotStarted.as_str());
+        match self.with_verdict(&started.dir, started.result()) {
+            Err((_, failure)) if *busy => {
                 let text = format!(
                     "{}; it was still at work, so raise ready.within or wait for less load",
                     failure.message()

@@ -1,4 +1,4 @@
-//! What runs in the sandbox once the copy is there: the migration, then the new release. Each command finds the files that those
+//! What runs in the sandbox once the copy is there: the migration, the new release, then the old one. Each command finds the files that those
 //! before it have written.
 
 use super::{Tries, changes::Layers, open, written};
@@ -21,7 +21,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
         action::{OnAgentLoss, Probe, Until, UpgradeDatabase},
-        trial::{SchemaChange, StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict},
+        trial::{SchemaChange, StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict, WrittenFiles},
     },
     step::endpoint,
 };
@@ -40,6 +40,9 @@ use std::{
 /// Where golang-migrate and Flyway remember a failed migration.
 const FAILURE_MARKS: [(&str, &str); 2] =
     [("schema_migrations", "dirty"), ("flyway_schema_history", "not success")];
+
+/// Between the first process ids of two commands. Thirty times this is below the lowest limit that kernels have.
+const PIDS_APART: u32 = 1000;
 
 pub(super) type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
 
@@ -111,15 +114,14 @@ impl Run<'_> {
         if self.order.setup.local {
             self.copy.admit_application();
         }
+        let rehearsal = self.prepare_rollback().await;
         let (began, mut told) = (clock::boot(), Vec::new());
         self.install(&sandbox).await?;
         self.report(|report| report.staging = false);
         let layers = self.layers();
         let installed = blocking(move || Ok(Layers::read(&layers))).await.map_err(open)?;
-        for (nth, step) in
-            self.order.upgrades.iter().filter(|step| step.database == *self.database).enumerate()
-        {
-            told.push(self.migrate(&sandbox, step, nth).await?);
+        for step in self.upgrades() {
+            told.push(self.migrate(&sandbox, step).await?);
         }
         if let Some(trial) = self.tries.known().get_mut(self.database) {
             trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
@@ -128,13 +130,8 @@ impl Run<'_> {
             run.compare_tables(&outline, other_marks).await?;
         }
         let layers = self.layers();
-        let (ignored, stage, switch) =
-            (self.not_the_sites(&sandbox), self.order.release.clone(), self.order.setup.directory.clone());
-        let read = move || {
-            let scope = crate::release::Scope::of(stage.as_ref(), switch.as_ref(), ignored);
-            Ok((written::owned_by_root(&layers), Layers::read(&layers).written_since(&installed, &scope)))
-        };
-        let (of_root, (files, local)) = blocking(read).await.map_err(open)?;
+        let of_root = blocking(move || Ok(written::owned_by_root(&layers))).await.map_err(open)?;
+        let (migrated, files, local) = self.written_since(installed, &sandbox).await?;
         self.report(|report| {
             (report.written, report.local_files) = (Some(files), local);
             report.notes.extend(of_root.iter().map(|file| {
@@ -149,11 +146,15 @@ impl Run<'_> {
             return Err(open(HostCode::NotApart.failure("the command reported success, but no change was seen in the copy; check that it belongs to the new release and uses this database")));
         }
         self.switch_and_back(&sandbox).await?;
-        match &self.order.setup.start {
-            Some(Ok(start)) => self.start(Apart { shares_data: None, ..sandbox }, start).await?,
-            Some(Err(why)) => self.not_started(why),
-            None => {}
-        }
+        let rehearsal = self.record_migration(rehearsal).await;
+        let failed_workers = match &self.order.setup.start {
+            Some(Ok(start)) => self.start(&sandbox, start).await?,
+            Some(Err(why)) => {
+                self.not_started(why);
+                None
+            }
+            None => None,
+        };
         if !self.order.setup.settings.smoke.is_empty() && self.report(|report| report.smoke) == Some(None) {
             return Err(open(
                 HostCode::NotApart
@@ -161,7 +162,37 @@ impl Run<'_> {
             ));
         }
         self.accept_unchanged_schema()?;
+        let workers = failed_workers.as_ref().map_or(&[][..], |failed| &failed.workers);
+        let old = self.roll_back(rehearsal, (&sandbox, migrated), workers).await?;
+        failed_workers.iter().try_for_each(|failed| self.judge_workers(failed, &old))?;
         Ok(told.join("; "))
+    }
+
+    pub(super) fn upgrades(&self) -> impl Iterator<Item = &UpgradeDatabase> {
+        self.order.upgrades.iter().filter(|step| step.database == *self.database)
+    }
+
+    /// What the layers hold now, the site's files that differ from `before`, and those of them that are on local disks.
+    pub(super) async fn written_since(
+        &self,
+        before: Layers,
+        sandbox: &Apart,
+    ) -> Outcome<(Layers, WrittenFiles, Vec<String>)> {
+        let (layers, ignored) = (self.layers(), self.not_the_sites(sandbox));
+        let (stage, switch) = (self.order.release.clone(), self.order.setup.directory.clone());
+        let read = move || {
+            let (now, scope) =
+                (Layers::read(&layers), crate::release::Scope::of(stage.as_ref(), switch.as_ref(), ignored));
+            let (files, local) = now.written_since(&before, &scope);
+            Ok((now, files, local))
+        };
+        blocking(read).await.map_err(open)
+    }
+
+    /// The query for the schema's version.
+    pub(super) fn schema_query<'q>(&self, query: &'q str) -> &'q str {
+        let spec = self.order.targets.databases.get(self.database);
+        spec.map_or(query, |spec| lockkeeper_database::shared::fingerprint::or_default(spec.engine, query))
     }
 
     pub(super) fn with_others(&self) -> impl Iterator<Item = &Self> {
@@ -203,8 +234,7 @@ impl Run<'_> {
     /// A patch release may leave the schema version as it is. That is believed only if it runs. A migration that changes tables must
     /// raise the version, unless the plan says that it may stay.
     fn accept_unchanged_schema(&self) -> Outcome<()> {
-        let steps = || self.order.upgrades.iter().filter(|step| step.database == *self.database);
-        if steps().all(|step| step.schema.by_fingerprint() || step.schema.may_stay) {
+        if self.upgrades().all(|step| step.schema.by_fingerprint() || step.schema.may_stay) {
             return Ok(());
         }
         let verdict = self.report(|report| match &report.schema {
@@ -227,7 +257,9 @@ impl Run<'_> {
     }
 
     pub(super) fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
-        let path = self.tries.place.join(name);
+        // A runner refuses a directory that was used before.
+        let paths = (0..u32::MAX).map(|nth| self.tries.place.join(format!("{name}{nth}")));
+        let path = paths.into_iter().find(|path| !path.exists()).unwrap_or_default();
         make_private_dir(&path)
             .map_err(|error| open(HostCode::Files.failure(format!("{}: {error}", path.display()))))?;
         Ok(CommandDir { path, title: format!("{}: {title}", self.database), kept: self.tries.output() })
@@ -240,6 +272,9 @@ impl Run<'_> {
             sandbox.hosts.push(host.to_owned());
             sandbox.own_ports.push(port);
         }
+        // Each command has a directory there.
+        let commands = fs::read_dir(&self.tries.place).map_or(0, Iterator::count);
+        sandbox.last_pid = PIDS_APART * u32::try_from(commands % 30).unwrap_or_default();
         let no_relay = |why: &str| open(HostCode::NotApart.failure(format!("the copy's relay: {why}")));
         self.offer_tls(&mut sandbox, job).map_err(|refusal| no_relay(&refusal.text))?;
         let arrivals =
@@ -273,8 +308,8 @@ impl Run<'_> {
         })
     }
 
-    async fn migrate(&self, sandbox: &Apart, step: &UpgradeDatabase, nth: usize) -> Outcome<String> {
-        let dir = self.directory(&nth.to_string(), "migration")?;
+    async fn migrate(&self, sandbox: &Apart, step: &UpgradeDatabase) -> Outcome<String> {
+        let dir = self.directory("", "migration")?;
         let job = job(step, self.copy, &dir.path, &self.tries.member)
             .map_err(|failure| (TrialVerdict::Failed, failure))?;
         let place = Place {
@@ -296,11 +331,7 @@ impl Run<'_> {
     async fn migrated(&self, step: &UpgradeDatabase, result: RunResult) -> Result<String, Failure> {
         let tool = what(&step.command);
         result.check_result(&tool, &step.command)?;
-        let query = step.schema.query.as_str();
-        let spec = self.order.targets.databases.get(self.database);
-        let query = spec
-            .map_or(query, |spec| lockkeeper_database::shared::fingerprint::or_default(spec.engine, query));
-        let value = self.copy.value(query).await?;
+        let value = self.copy.value(self.schema_query(&step.schema.query)).await?;
         for (table, failed) in FAILURE_MARKS {
             // Most databases have no such table.
             if self

@@ -4,7 +4,7 @@ use super::{Tries, open, run::Outcome, uncopied};
 use crate::HostCode;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::trial::{TrialOrder, TrialPart, TrialVerdict},
+    plan::trial::{RollbackTrial, TrialOrder, TrialPart, TrialVerdict},
 };
 use lockkeeper_database::{Copier, DatabaseCode};
 use std::time::Duration;
@@ -33,6 +33,10 @@ impl Tries {
         }
         if let Some(trial) = self.known().get_mut(database) {
             trial.report.unknown_space = disks.unknown().filter(|_| room.is_none());
+            if !trial.report.backup_only && !order.setup.local && !disks.has_room_for_rollback(room) {
+                let reason = "the disk space may not suffice for a second copy".to_owned();
+                trial.report.rollback = Some(RollbackTrial::NotTried { reason });
+            }
         }
         // What the tool writes lies beside the agent's log.
         disks.seen.push(self.place.clone());

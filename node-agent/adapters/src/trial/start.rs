@@ -1,4 +1,4 @@
-//! What starts the new release in the sandbox.
+//! What starts a release in the sandbox.
 
 use super::{
     open,
@@ -13,11 +13,12 @@ use crate::{
     files::blocking,
     migration::image::UnpackedImage,
     probe,
-    sandbox::Apart,
+    sandbox::{Apart, examination::Worker},
     service::container::Container,
     systemd::{self, service::Service},
     template::Values,
 };
+use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     plan::{
         action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec},
@@ -61,8 +62,6 @@ impl Run<'_> {
             }
             (None, ServiceSpec::Windows(_)) => return Ok(Err("it is a Windows service".to_owned())),
         };
-        let is_service =
-            |unit: &&String| ![".socket", ".timer", ".path", ".target"].iter().any(|end| unit.ends_with(end));
         let Some(name) = units.iter().find(is_service) else {
             return Ok(Err("it has no service".to_owned()));
         };
@@ -75,10 +74,7 @@ impl Run<'_> {
             if let Some(why) = service.not_started_because() {
                 return Ok(Err(format!("the unit {name} {why}")));
             }
-            let private: Vec<u16> =
-                self.order.setup.settings.services.iter().map(|private| private.port).collect();
-            let probes = start.until.probes.clone();
-            let served = blocking(move || Ok(served(&probes, &private))).await.map_err(open)?;
+            let served = served_by(start, &self.private_ports()).await.map_err(open)?;
             let services: Vec<String> = units.iter().filter(is_service).cloned().collect();
             beside = asked_too(&service, &services, &served).await;
             if let Some(why) = lacking(&service, &beside, &served) {
@@ -92,6 +88,39 @@ impl Run<'_> {
             self.report(|report| report.started_units = units);
         }
         Ok(self.unit_job(service, beside, start).await)
+    }
+
+    /// The application's units that its health check does not need, as far as a sandbox can run them.
+    pub(super) async fn workers(&self, start: &TrialStart) -> Vec<Worker> {
+        let ServiceSpec::Systemd { units, .. } = &start.service else { return Vec::new() };
+        let served = served_by(start, &self.private_ports()).await.unwrap_or_default();
+        let timers = Vec::from_iter(units.iter().filter(|unit| unit.ends_with(".timer")).cloned());
+        let others =
+            units.iter().filter(is_service).skip(1).cloned().chain(systemd::triggered_by(&timers).await);
+        let mut workers = Vec::<Worker>::new();
+        for unit in others {
+            let Ok(service) = Service::read(&unit).await else { continue };
+            let unit = service.name().to_owned();
+            if !can_start(&service)
+                || is_asked(&service, &served)
+                || workers.iter().any(|known| known.unit == unit)
+            {
+                continue;
+            }
+            // The main service's runtime directory may be its own too.
+            let mut launch = Launch { service: Some(service), ..Launch::default() };
+            launch.service.iter_mut().for_each(|service| service.may_run = true);
+            if let Ok(Job { argv, env, .. }) =
+                launch.job(&self.tries.program, Job::look(Vec::new(), start.within))
+            {
+                workers.push(Worker { unit, argv, env });
+            }
+        }
+        workers
+    }
+
+    fn private_ports(&self) -> Vec<u16> {
+        self.order.setup.settings.services.iter().map(|private| private.port).collect()
     }
 
     async fn after_stop(
@@ -141,15 +170,30 @@ fn served(probes: &[Probe], private: &[u16]) -> Vec<(u16, Vec<String>)> {
     probe::release::services_behind(probes).into_iter().filter(|(port, _)| !private.contains(port)).collect()
 }
 
+async fn served_by(start: &TrialStart, private: &[u16]) -> Result<Vec<(u16, Vec<String>)>, Failure> {
+    let (probes, private) = (start.until.probes.clone(), private.to_vec());
+    blocking(move || Ok(served(&probes, &private))).await
+}
+
+fn is_service(unit: &&String) -> bool {
+    ![".socket", ".timer", ".path", ".target"].iter().any(|end| unit.ends_with(end))
+}
+
+fn is_asked(service: &Service, served: &Served) -> bool {
+    served.iter().any(|(_, units)| units.iter().any(|unit| unit == service.name()))
+}
+
+fn can_start(service: &Service) -> bool {
+    service.not_started_because().is_none() && service.needs_systemd().is_none()
+}
+
 /// Those of the application's other services that the health check asks, such as Apache with its PHP front end, as far as a
 /// sandbox can start them.
 async fn asked_too(first: &Service, units: &[String], served: &Served) -> Vec<Service> {
     let mut asked = Vec::new();
     for unit in units {
         let Ok(other) = Service::read(unit).await else { continue };
-        let is_asked = served.iter().any(|(_, units)| units.iter().any(|unit| unit == other.name()));
-        let can_start = other.not_started_because().is_none() && other.needs_systemd().is_none();
-        if other.name() != first.name() && is_asked && can_start {
+        if other.name() != first.name() && is_asked(&other, served) && can_start(&other) {
             asked.push(other);
         }
     }

@@ -93,7 +93,6 @@ impl Run<'_> {
             ..self.sandbox()
         };
         let written = self.report(|report| report.written.clone()).flatten().unwrap_or_default();
-        let put_back = if written.summary().is_none() { "" } else { "putting back the migration's files, " };
         let trip = RoundTrip {
             data_dir: self.tries.notes.with_file_name(""),
             member: self.tries.member.clone(),
@@ -116,6 +115,6 @@ impl Run<'_> {
         }
         self.with_verdict(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.message())))?;
         self.report(|report| report.switch_took = installs.map(|_| each_way));
-        Ok(format!("passed; not tried: {put_back}stopping the old release and starting it again"))
+        Ok("passed".to_owned())
     }
 }

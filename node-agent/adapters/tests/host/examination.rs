@@ -52,6 +52,8 @@ async fn examined(start: &str, within: u64, probe: Probe, page: &str, smoke: &st
     let examination = Some(Examination {
         pages,
         smoke_user: String::new(),
+        cuts_database: true,
+        workers: Vec::new(),
         smoke: ["/bin/sh", "-c", smoke].map(String::from).into(),
     });
     let apart = Apart { servers: vec![("db".into(), 5432)], daemon: true, examination, ..Apart::default() };
@@ -85,7 +87,7 @@ async fn a_broken_page_or_smoke_command_is_found_while_the_database_is_still_the
     assert_eq!((found.pages[0].new, found.needs_database), (Some(500), None));
     let (_, found) = examined(SERVER, 120, asks("/ready"), "/", "echo upload refused; exit 3").await;
     assert_eq!((found.smoke.unwrap().unwrap_err().code.as_str(), found.needs_database), ("LK5002", None));
-    assert!(found.smoke_output.contains("upload refused"));
+    assert!(found.output.contains("upload refused"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

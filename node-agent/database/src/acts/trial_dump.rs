@@ -16,6 +16,12 @@ impl<E: Dialect> LoginAdapter<E> {
         Ok(self.backups()?.join(format!(".trial-{}", self.name)))
     }
 
+    #[cfg(unix)]
+    pub(crate) fn remove_trial_directory(&self) -> Answer<()> {
+        let directory = self.trial_directory()?;
+        durable::remove_dir_if_there(&directory).map_err(|error| set::place("remove", &directory, &error))
+    }
+
     /// Where the verified dump is kept.
     #[cfg(unix)]
     pub(crate) fn kept_dump(&self) -> Answer<String> {

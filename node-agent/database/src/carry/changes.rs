@@ -206,6 +206,51 @@ fn versions<'l>(backup: &'l [Line], migrated: &'l [Line], live: &'l [Line]) -> V
     Versions { backup: hashes(backup), migrated: hashes(migrated), live: hashes(live) }
 }
 
+/// Shows `merge` some rows of a table: in the backup, and in the file with those after the migration.
+async fn sample(
+    merge: &mut Merge,
+    (store, migrated): (&Store, &str),
+    old: &Compared,
+    backup: &mut Source,
+) -> Answer<()> {
+    let step = store.lines::<IgnoredAny>(migrated)?.count() as u64 / SAMPLE;
+    // Neighbouring buckets may hold rows of the same age.
+    let scattered = |bucket: &u64| (bucket.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32).is_multiple_of(step);
+    let some = Vec::from_iter((0..BUCKETS).filter(scattered));
+    let sample = if step < 2 { Buckets::All } else { Buckets::Among(&some) };
+    let dropped = old.table.shape.columns.iter().filter(|column| !old.columns.contains(column));
+    let columns = old.columns.iter().chain(dropped).cloned().collect();
+    let whole = Compared { table: old.table.clone(), columns, key: old.key.clone() };
+    backup.fetch(&whole, &sample, &[], (store, OF_BACKUP)).await?;
+    join(store, [OF_BACKUP, migrated], &sample, |_, [backup, migrated]| {
+        merge.sample(&versions(&backup, &migrated, &[]));
+        Ok(())
+    })
+}
+
+/// The tables whose new rows would have no place, whether or not they have any yet.
+pub(crate) async fn without_place(
+    record: &Record,
+    store: &Store,
+    backup: &mut Source,
+) -> Answer<BTreeSet<String>> {
+    let mut tables = BTreeSet::new();
+    for (at, table) in record.tables.iter().enumerate().filter(|(_, table)| !table.pairing.is_as_backed_up) {
+        let mut merge = Merge::new(&table.pairing);
+        let has_place = match in_backup(&table.pairing, &backup.catalog)? {
+            // Large objects are no table, and most databases have none.
+            Some(old) if old.table.into.is_none() => table.pairing.migrated.bytes == 0,
+            Some(old) if table.rows.is_some() => {
+                sample(&mut merge, (store, &rows_file(at)), &old, backup).await?;
+                merge.takes_new_rows()
+            }
+            _ => false,
+        };
+        tables.extend((!has_place).then(|| table.pairing.migrated.name.clone()));
+    }
+    Ok(tables)
+}
+
 /// Of one table.
 struct Comparison {
     sql: &'static dyn Sql,
@@ -233,20 +278,7 @@ impl Comparison {
             return live.fetch(new, &buckets, &[], (store, OF_LIVE)).await;
         };
         if !pairing.is_as_backed_up {
-            let step = store.lines::<IgnoredAny>(&self.migrated)?.count() as u64 / SAMPLE;
-            // Neighbouring buckets may hold rows of the same age.
-            let scattered =
-                |bucket: &u64| (bucket.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32).is_multiple_of(step);
-            let some = Vec::from_iter((0..BUCKETS).filter(scattered));
-            let sample = if step < 2 { Buckets::All } else { Buckets::Among(&some) };
-            let dropped = old.table.shape.columns.iter().filter(|column| !old.columns.contains(column));
-            let columns = old.columns.iter().chain(dropped).cloned().collect();
-            let whole = Compared { table: old.table.clone(), columns, key: old.key.clone() };
-            backup.fetch(&whole, &sample, &[], (store, OF_BACKUP)).await?;
-            join(store, [OF_BACKUP, &self.migrated], &sample, |_, [backup, migrated]| {
-                self.merge.sample(&versions(&backup, &migrated, &[]));
-                Ok(())
-            })?;
+            sample(&mut self.merge, (store, &self.migrated), old, backup).await?;
         }
         let all = &old.table.shape.columns;
         self.columns =

@@ -97,6 +97,15 @@ impl Disks {
         })
     }
 
+    /// Whether a second copy fits beside the first, even after a migration that rewrites every table.
+    pub fn has_room_for_rollback(&self, room: Option<u64>) -> bool {
+        let needed = self.needed().saturating_mul(3);
+        let fits = |disk: (u64, u64)| needed <= disk.0 - floor(disk);
+        self.seen.iter().all(|place| space::room(place).is_ok_and(fits))
+            && self.measured.as_ref().is_none_or(|measured| measured.disks().all(fits))
+            && (!self.is_limited(room) || needed <= self.usable(room))
+    }
+
     /// Comes back with the reason when the trial has to end.
     pub async fn running_out(&self, room: Option<u64>) -> String {
         tokio::select! {
@@ -238,6 +247,16 @@ mod tests {
         assert!(Disks { bytes: GB / 10, ..disks(None, &[]) }.too_small(None).is_some());
         assert_eq!(Disks { bytes: GB / 20, ..archived }.too_small(None), None);
         assert_eq!(Disks { unseen: Vec::new(), ..recycled }.too_small(None), None);
+    }
+
+    #[test]
+    fn a_rollback_is_rehearsed_only_where_three_copies_fit() {
+        let disks = disks(Some(GB), &[]);
+        let rooms = [None, Some(SPACE_CONFIRMED), Some(30 * GB), Some(40 * GB)];
+        assert_eq!(rooms.map(|room| disks.has_room_for_rollback(room)), [false, false, false, true]);
+        let here =
+            |bytes| Disks { seen: vec![".".into()], unseen: Vec::new(), bytes, ..self::disks(None, &[]) };
+        assert!(here(1).has_room_for_rollback(None) && !here(u64::MAX).has_room_for_rollback(None));
     }
 
     #[tokio::test(start_paused = true)]

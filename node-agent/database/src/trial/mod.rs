@@ -3,12 +3,15 @@
 pub(crate) mod disks;
 #[cfg(unix)]
 pub(crate) mod relay;
+#[cfg_attr(windows, expect(dead_code, reason = "no engine makes a copy there"))]
+pub(crate) mod rollback;
 pub(crate) mod throttle;
 
-use crate::{Answer, Refusal};
+use crate::{Answer, Refusal, carry::Source};
 use async_trait::async_trait;
 use disks::Disks;
-use lockkeeper_core::plan::trial::{Outline, TrialPart};
+use lockkeeper_core::plan::trial::{KeptWrites, Outline, TrialPart};
+use rollback::MigrationRecord;
 use secrecy::SecretString;
 use std::collections::BTreeMap;
 #[cfg(unix)]
@@ -117,6 +120,16 @@ pub trait TrialCopy: std::any::Any + Send + Sync {
 
     /// The one value a query of the operator answers in the copy.
     async fn value(&self, sql: &str) -> Answer<String>;
+
+    /// Its tables, as a rollback reads them.
+    async fn tables(&self) -> Answer<Source>;
+
+    /// Restores the trial's dump again, as a copy that takes the place of this one. With a `record`, that gets the later writes.
+    async fn rolled_back(&self, record: Option<&MigrationRecord>)
+    -> Answer<(Box<dyn TrialCopy>, KeptWrites)>;
+
+    /// Frees the dump's disk space, if no rollback is to be rehearsed.
+    fn forget_dump(&self) -> Answer<()>;
 }
 
 /// The copy as one of the engine `T`.

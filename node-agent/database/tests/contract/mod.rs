@@ -12,5 +12,6 @@ pub mod restore;
 mod row_counts;
 mod server_copy;
 mod stay;
+mod trial_rollback;
 pub mod unknown_clients;
 mod tls;

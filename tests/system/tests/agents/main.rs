@@ -21,6 +21,7 @@ mod refusals;
 mod retention;
 mod rollback;
 mod together;
+mod trial_rollback;
 mod unattended;
 mod upgrade;
 mod upgrader;

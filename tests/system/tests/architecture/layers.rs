@@ -28,7 +28,7 @@ const DATABASE: Layers = Layers {
     source: "node-agent/database/src",
     order: "
         shared
-        lockout backup trial carry
+        lockout backup carry trial
         adapter acts advisory self_test
         engines/postgres|engines/mariadb|engines/sqlite|engines/sqlserver engines
         dispatch",

@@ -68,10 +68,8 @@ impl TrialHistory {
     }
 
     /// The same for feature 11.
-    pub fn forget_renames(&mut self) {
-        self.trials_mut()
-            .flat_map(|trial| &mut trial.report.written)
-            .for_each(super::WrittenFiles::forget_renames);
+    pub fn forget_newest(&mut self) {
+        self.trials_mut().for_each(|trial| trial.report.forget_newest());
     }
 
     /// The trials that had ended at `moment`.

@@ -12,6 +12,7 @@ mod history;
 mod lost_rows;
 mod pages;
 mod report;
+mod rollback;
 mod setup;
 mod space;
 mod tried;
@@ -30,6 +31,8 @@ pub use report::{
     BackupChoice, CopiedTables, Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles,
     changes,
 };
+pub use rollback::{KeptWrites, RollbackTrial};
+pub(super) use rollback::{discarding, rollbacks};
 pub use setup::{TrialSetup, TrialStart};
 pub use space::{SMALL_COPY, SPACE_CONFIRMED, parse_space};
 

@@ -74,6 +74,9 @@ pub struct TrialReport {
     /// With `backup_method = "auto"`: how the upgrade's backup can be made. None until the trial's own backup is verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupChoice>,
+    /// None unless the new release has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<super::RollbackTrial>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,12 +133,6 @@ impl WrittenFiles {
             });
         }
         Self { complete: paths.len() + moved.len() == all, paths, moved, too_large: Vec::new() }
-    }
-
-    /// Removes what agents below feature 11 cannot store. They copy what is renamed.
-    pub fn forget_renames(&mut self) {
-        self.paths.append(&mut self.moved);
-        self.too_large.clear();
     }
 
     /// One sentence; none if nothing was written.
@@ -288,10 +285,22 @@ impl TrialReport {
         self.pages.iter_mut().for_each(|page| (page.old_detail, page.new_detail) = (None, None));
     }
 
+    /// The same for feature 11. Older agents copy what is renamed.
+    pub fn forget_newest(&mut self) {
+        self.rollback = None;
+        if let Some(written) = &mut self.written {
+            written.paths.append(&mut written.moved);
+            written.too_large.clear();
+        }
+    }
+
     /// Cuts it to what the log keeps, without repeated lines.
     pub fn shorten(&mut self) {
         let clip = |text: &mut String| text.truncate(text.floor_char_boundary(TEXT_MAX));
         if let Some(BackupChoice::Dump { reason }) = &mut self.backup {
+            clip(reason);
+        }
+        if let Some(super::RollbackTrial::NotTried { reason }) = &mut self.rollback {
             clip(reason);
         }
         self.more_changes += self.changes.len().saturating_sub(CHANGES_MAX) as u64;

@@ -11,12 +11,12 @@ use crate::{
     time::Millis,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const POOLER_PORT: u16 = 6432;
 
-/// The sandbox is thrown away, so nothing in it needs time to stop.
-const STOP_WAIT: Millis = Millis(200);
+/// The next start in the sandbox finds what this one has left.
+const STOP_WAIT: Millis = Millis::from_secs(10);
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TrialSetup {
@@ -37,6 +37,12 @@ pub struct TrialSetup {
     pub omitted: Vec<String>,
     /// How the new release is started, or why it is not; none from an agent older than 0.3.0.
     pub start: Option<Result<TrialStart, String>>,
+    /// The same for the old release, after a rollback.
+    #[serde(default)]
+    pub old_start: Option<Result<TrialStart, String>>,
+    /// The databases whose later writes a rollback would keep.
+    #[serde(default)]
+    pub keeps_writes: BTreeSet<DatabaseName>,
     /// Whether no plan stands behind the trial. Its migration may then use the application's own login.
     #[serde(skip)]
     pub local: bool,
@@ -45,7 +51,7 @@ pub struct TrialSetup {
     pub finds_schema: bool,
 }
 
-/// The start of the new release on the migrated copy.
+/// The start of a release on the copy.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TrialStart {
     /// Links that are switched before it.
@@ -62,13 +68,13 @@ impl TrialSetup {
         self.finds_schema = profile.schema.as_ref().is_some_and(|schema| schema.from_trial);
         let matters =
             |step: &&Step| profile.stages.iter().all(|stage| stage.affects_trial || stage.name != step.stage);
-        let steps =
-            own_steps(plan, member).take_while(|step| step.action.kind() != ActionKind::UpgradeDatabase);
+        let steps = own_steps(&plan.steps, member)
+            .take_while(|step| step.action.kind() != ActionKind::UpgradeDatabase);
         self.omitted = omitted(&Vec::from_iter(steps.filter(matters)));
     }
 
     pub(super) fn of(plan: &Plan, member: &MemberName, settings: &TrialSettings) -> Self {
-        let steps: Vec<&Step> = own_steps(plan, member).collect();
+        let steps: Vec<&Step> = own_steps(&plan.steps, member).collect();
         let migration = steps
             .iter()
             .position(|step| step.action.kind() == ActionKind::UpgradeDatabase)
@@ -105,6 +111,12 @@ impl TrialSetup {
             copies: copies(before),
             omitted: omitted(before),
             start: Some(start),
+            old_start: Some(self::start(&Vec::from_iter(own_steps(&plan.restore, member)))),
+            keeps_writes: plan
+                .migrated()
+                .filter(|name| plan.cannot_keep_writes(name).is_none())
+                .cloned()
+                .collect(),
             local: false,
             finds_schema: false,
         }
@@ -112,8 +124,8 @@ impl TrialSetup {
 }
 
 /// All steps but those on other members.
-fn own_steps<'a>(plan: &'a Plan, member: &MemberName) -> impl Iterator<Item = &'a Step> {
-    plan.steps.iter().filter(move |step| !matches!(&step.target, Target::Member(other) if other != member))
+fn own_steps<'a>(steps: &'a [Step], member: &MemberName) -> impl Iterator<Item = &'a Step> {
+    steps.iter().filter(move |step| !matches!(&step.target, Target::Member(other) if other != member))
 }
 
 fn start(steps: &[&Step]) -> Result<TrialStart, String> {

@@ -12,7 +12,7 @@ pub enum Forwarders {}
 
 impl Forwarders {
     /// Never comes to this.
-    pub fn cut(&self) {
+    pub fn cut(&self, _is_cut: bool) {
         match *self {}
     }
 }

@@ -3,6 +3,9 @@
 //! A statement may name any database of the server, so only privileges keep the tool apart: its login has them on the copy alone,
 //! and every trigger, routine, event and view of the copy acts as that login.
 
+mod hand_over;
+mod rollback;
+
 use super::{
     Found, Maria, MariaDb,
     capable::place,
@@ -18,8 +21,8 @@ use super::{
     sql, tables, writes,
 };
 use crate::{
-    Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
-    acts::{Dialect as _, Reach},
+    Answer, Copied, Copier, DatabaseCode, Disks, MigrationRecord, TrialCopy,
+    acts::{Carrier as _, Dialect as _, Reach},
     advisory::{logins::Logins, session::Protocol},
     backup::{space, verify},
     shared::{durable, instance::Login, purpose::Purpose, workspace::Workspace},
@@ -35,11 +38,12 @@ use async_trait::async_trait;
 use lockkeeper_core::{
     cluster::DatabaseSpec,
     inventory::Inventory,
-    plan::trial::{BackupChoice, Outline, TrialPart},
+    plan::trial::{BackupChoice, KeptWrites, Outline, TrialPart},
 };
 use secrecy::SecretString;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
     sync::Arc,
 };
 use tokio::net::UnixListener;
@@ -49,19 +53,6 @@ const LET_GO_WITHIN: u32 = 30;
 
 /// Seconds for which a copy is waited for while the server takes back what was broken off in it.
 const DROP_WITHIN: u32 = 3600;
-
-/// What acts as somebody else than `{account}`.
-const OTHERS: &str = "
-    select table_name from information_schema.views where table_schema = {database} and definer <> {account}
-    union all select routine_name from information_schema.routines where routine_schema = {database} and definer <> {account}
-    union all select trigger_name from information_schema.triggers where event_object_schema = {database} and definer <> {account}
-    union all select event_name from information_schema.events where event_schema = {database} and definer <> {account}";
-
-/// Columns that count by a sequence, which they name with its database.
-const COUNTED: &str = "
-    select c.table_name, c.column_name, c.column_default from information_schema.columns c
-    where c.table_schema = {database} and c.column_default not like '''%' and instr(c.column_default, {sequence}) > 0
-      and c.table_name not in (select table_name from information_schema.views where table_schema = {database})";
 
 /// Columns and indexes of tables.
 const PARTS: &str = "
@@ -88,17 +79,13 @@ const PARTITIONS: &str = "
     select table_name, if(partition_method regexp '^(RANGE|LIST)', partition_name, '') from information_schema.partitions
     where table_schema = {database}";
 
-/// The row format of each table. A live one may have kept an earlier default.
-const ROW_FORMATS: &str = "
-    select table_name, upper(row_format) from information_schema.tables
-    where table_schema = {database} and engine = 'InnoDB' and upper(row_format) in ('COMPACT', 'REDUNDANT', 'DYNAMIC') order by 1";
-
 /// Sessions at work, without ours and those of trials.
 const ACTIVE: &str = "
     select count(*) from information_schema.processlist where command in ('Query', 'Execute')
       and user not in (substring_index(current_user(), '@', 1), 'system user') and user not regexp '^lk_trial_'";
 
 /// See the module. Database and login have the same name.
+#[derive(Clone)]
 struct Copy {
     route: Arc<Route>,
     /// The live and the copy's name of each database that the tool reaches, beginning with its own.
@@ -110,7 +97,10 @@ struct Copy {
     differences: Vec<String>,
     backup: Option<BackupChoice>,
     /// Keeps others from trying the same.
-    alone: Found,
+    alone: Arc<Found>,
+    adapter: Arc<MariaDb>,
+    /// The directory of its dump.
+    dump: PathBuf,
 }
 
 #[async_trait]
@@ -222,6 +212,22 @@ impl TrialCopy for Copy {
         }
         answer
     }
+
+    async fn tables(&self) -> Answer<crate::carry::Source> {
+        self.adapter.read_tables(&self.alone, &self.route.copy).await
+    }
+
+    async fn rolled_back(
+        &self,
+        record: Option<&MigrationRecord>,
+    ) -> Answer<(Box<dyn TrialCopy>, KeptWrites)> {
+        let (copy, kept) = self.restore_again(record).await?;
+        Ok((Box::new(copy), kept))
+    }
+
+    fn forget_dump(&self) -> Answer<()> {
+        self.adapter.remove_trial_directory()
+    }
 }
 
 #[async_trait]
@@ -235,29 +241,20 @@ impl Copier for MariaDb {
         }
         space::enough(&self.backups()?, bytes)?;
         server_room(&found.server.session, bytes).await?;
-        let name = marks::name(&found.server.session, &format!("lk_trial_{}", random(6)), &self.trial_mark());
-        let login = Login::new(name, SecretString::from(random(32)));
-        let backup = self.choose_method(&found).await?;
-        let copied = match (self.copy_live(&login, rate, begins).await, &backup) {
-            (Ok(()), Some(BackupChoice::Tablespaces { dump, .. })) => self.keep_dump(dump).await,
-            (copied, _) => copied,
+        let (login, backup) = (self.new_trial_login(&found), self.choose_method(&found).await?);
+        self.copy_live(&login, rate, begins).await?;
+        let dump = match &backup {
+            Some(BackupChoice::Tablespaces { dump, .. }) => {
+                self.keep_dump(dump).await.map(|()| dump.into())?
+            }
+            _ => self.trial_directory()?,
         };
-        self.forget_dump()?;
-        copied?;
         // Replication filters go by the session's database.
         let inside = self.inside(&found, &login.user, Purpose::Restore).await?;
         if let Some(why) = self.hand_over(&inside, &login.user).await? {
             return Ok(Copied::NotApart(why));
         }
-        let route = Arc::new(Route {
-            instance: found.server.instance.clone(),
-            live: self.spec.name.clone(),
-            copy: login.user.clone(),
-            login: login.user.clone(),
-            refused: RelayRefusals::default(),
-            admits_application: Arc::default(),
-            tls: ClientTls::default(),
-        });
+        let route = self.route(&found, &login);
         let events = "select concat('the event ', event_name, ' is switched off in the copy') from information_schema.events \
                       where event_schema = {database} and status = 'ENABLED'";
         let mut differences = self.match_row_formats(&inside, &login.user).await?;
@@ -274,7 +271,9 @@ impl Copier for MariaDb {
             login,
             listed: self.listed()?,
             bytes,
-            alone: found,
+            alone: Arc::new(found),
+            adapter: Arc::new(Self::new(self.name.clone(), self.spec.clone(), self.means.clone())),
+            dump,
         })))
     }
 
@@ -294,6 +293,18 @@ impl Copier for MariaDb {
     }
 }
 
+/// With its login.
+async fn drop_copy(session: &MariadbSession, name: &str) -> Answer<()> {
+    session.run(&format!("set session lock_wait_timeout = {DROP_WITHIN}")).await?;
+    session.run(&format!("drop user if exists {}", sql::account(name))).await?;
+    // The server goes on with a statement whose client is gone.
+    let at_work = "select id from information_schema.processlist where {database} in (user, db)";
+    for id in session.column(&sql::about(at_work, name)).await? {
+        let _perhaps_gone = super::managed::kill(session, &id).await?;
+    }
+    drop_database(session, name).await
+}
+
 impl MariaDb {
     /// The server, with a session beside which nobody else tries an upgrade of this database; none while somebody does.
     async fn alone(&self, seconds: u32) -> Answer<Option<Found>> {
@@ -306,6 +317,24 @@ impl MariaDb {
 
     fn trial_mark(&self) -> String {
         format!("lockkeeper trial of {}", self.spec.name)
+    }
+
+    /// Its name is also that of the copy.
+    fn new_trial_login(&self, found: &Found) -> Login {
+        let name = marks::name(&found.server.session, &format!("lk_trial_{}", random(6)), &self.trial_mark());
+        Login::new(name, SecretString::from(random(32)))
+    }
+
+    fn route(&self, found: &Found, login: &Login) -> Arc<Route> {
+        Arc::new(Route {
+            instance: found.server.instance.clone(),
+            live: self.spec.name.clone(),
+            copy: login.user.clone(),
+            login: login.user.clone(),
+            refused: RelayRefusals::default(),
+            admits_application: Arc::default(),
+            tls: ClientTls::default(),
+        })
     }
 
     /// Why no copy can be kept apart from production.
@@ -331,22 +360,10 @@ impl MariaDb {
             "select schema_name from information_schema.schemata where schema_name regexp '^lk_trial_' and {}",
             marks::condition(session, &self.trial_mark())
         );
-        session.run(&format!("set session lock_wait_timeout = {DROP_WITHIN}")).await?;
         for name in session.column(&left).await? {
-            session.run(&format!("drop user if exists {}", sql::account(&name))).await?;
-            // The server goes on with a statement whose client is gone.
-            let at_work = "select id from information_schema.processlist where {database} in (user, db)";
-            for id in session.column(&sql::about(at_work, &name)).await? {
-                let _perhaps_gone = super::managed::kill(session, &id).await?;
-            }
-            drop_database(session, &name).await?;
+            drop_copy(session, &name).await?;
         }
-        self.forget_dump()
-    }
-
-    fn forget_dump(&self) -> Answer<()> {
-        let directory = self.trial_directory()?;
-        durable::remove_dir_if_there(&directory).map_err(|error| place("remove", &directory, &error))
+        self.remove_trial_directory()
     }
 
     /// Dumps the live database, loads that beside under the name of `login`, and compares both.
@@ -370,29 +387,8 @@ impl MariaDb {
         begins(TrialPart::Backup);
         self.dump_content(&found, &directory, live, Content::InUse).await?;
         begins(TrialPart::ProveBackup);
-        let made = made_as(&made_with(session, live).await?);
-        session
-            .run(&format!(
-                "create database {} {made} {}",
-                sql::name(copy),
-                marks::comment(session, &self.trial_mark())
-            ))
-            .await?;
-        let spec = DatabaseSpec { name: copy.to_owned(), owner: String::new(), ..self.spec.clone() };
-        let verifier = Maria::verifier_for(&spec)(&login.password);
-        for statement in Maria::made(&spec, copy, &verifier) {
-            session.run(&statement).await?;
-        }
-        self.copy_plugin(session, copy, &verifier).await?;
-        // The dump itself stays as it is, because it may be kept.
-        let changed = Workspace::below(&self.means.data)?;
-        for name in &FILES[1..] {
-            let file = directory.join(name);
-            let text = std::fs::read(&file).map_err(|error| place("read", &file, &error))?;
-            changed.write(name, &acting_as(&text, copy))?;
-        }
-        self.load(&found, &directory, &FILES[..1], copy, ActingAs::Dumped).await?;
-        self.load(&found, changed.path(), &FILES[1..], copy, ActingAs::Dumped).await?;
+        self.load_tables(&found, &directory, login).await?;
+        self.load_programs(&found, &directory, copy).await?;
         // Everything in the copy acts as the trial's login.
         let own = |text: String| String::from_utf8_lossy(&acting_as(text.as_bytes(), copy)).into_owned();
         let alike =
@@ -412,6 +408,38 @@ impl MariaDb {
             .refuse(format!("rows of {tables} change when they are dumped and restored")))
     }
 
+    /// Makes the copy and its login.
+    async fn load_tables(&self, found: &Found, directory: &Path, login: &Login) -> Answer<()> {
+        let (session, copy) = (&found.server.session, login.user.as_str());
+        let made = made_as(&made_with(session, &self.spec.name).await?);
+        session
+            .run(&format!(
+                "create database {} {made} {}",
+                sql::name(copy),
+                marks::comment(session, &self.trial_mark())
+            ))
+            .await?;
+        let spec = DatabaseSpec { name: copy.to_owned(), owner: String::new(), ..self.spec.clone() };
+        let verifier = Maria::verifier_for(&spec)(&login.password);
+        for statement in Maria::made(&spec, copy, &verifier) {
+            session.run(&statement).await?;
+        }
+        self.copy_plugin(session, copy, &verifier).await?;
+        self.load(found, directory, &FILES[..1], copy, ActingAs::Dumped).await
+    }
+
+    /// Triggers, routines, events and views.
+    async fn load_programs(&self, found: &Found, directory: &Path, copy: &str) -> Answer<()> {
+        // The dump itself stays as it is, because it may be kept.
+        let changed = Workspace::below(&self.means.data)?;
+        for name in &FILES[1..] {
+            let file = directory.join(name);
+            let text = std::fs::read(&file).map_err(|error| place("read", &file, &error))?;
+            changed.write(name, &acting_as(&text, copy))?;
+        }
+        self.load(found, changed.path(), &FILES[1..], copy, ActingAs::Dumped).await
+    }
+
     /// Tables whose copy has other rows, although nobody wrote them since the dump `began`. Of the others nothing can be said: the
     /// server lets no second session read as of the dump's moment.
     async fn differing(&self, found: &Found, copy: &str, began: &str) -> Answer<Vec<String>> {
@@ -427,66 +455,5 @@ impl MariaDb {
             }
         }
         Ok(differing)
-    }
-
-    /// A dump leaves out a row format that was the default, and limits such as that of a row's size depend on it. Returns
-    /// what still differs.
-    async fn match_row_formats(&self, session: &MariadbSession, copy: &str) -> Answer<Vec<String>> {
-        let copied = session.texts::<2>(&sql::about(ROW_FORMATS, copy)).await?;
-        let copied: BTreeMap<String, String> = copied.into_iter().map(Into::into).collect();
-        let mut differing = session.texts::<2>(&sql::about(ROW_FORMATS, &self.spec.name)).await?;
-        differing.retain(|[table, format]| copied.get(table).is_some_and(|other| other != format));
-        let (mut named, mut left) = (Vec::new(), Vec::new());
-        for [table, format] in differing {
-            // The live table may be too wide for its format already. Without the right to say so, the next statement fails.
-            let _may_be_denied = session.try_rows("set session innodb_strict_mode = off").await?;
-            let alter =
-                format!("alter table {}.{} row_format = {format}", sql::name(copy), sql::name(&table));
-            let list = if session.try_rows(&alter).await?.is_ok() { &mut named } else { &mut left };
-            list.push(format!("{table} ({format})"));
-        }
-        let note = |tables: Vec<String>, what: &str| {
-            (!tables.is_empty()).then(|| format!("{what}: {}", tables.join(", ")))
-        };
-        let left = note(left, "the copy lacks the row format of");
-        let named =
-            note(named, "a migration that rebuilds these tables keeps their old row format only in the copy");
-        Ok(left.into_iter().chain(named).collect())
-    }
-
-    /// Cuts what still leads from the copy to the live database, and lets its login in; or tells why that would not be safe.
-    async fn hand_over(&self, session: &MariadbSession, copy: &str) -> Answer<Option<String>> {
-        let live = self.spec.name.as_str();
-        let others = sql::about(OTHERS, copy).replace("{account}", &sql::literal(&format!("{copy}@%")));
-        if let Some(other) = session.column(&others).await?.first() {
-            return Ok(Some(format!(
-                "{other} would act as another account in the copy, and could reach production"
-            )));
-        }
-        let events = "select event_name from information_schema.events where event_schema = {database}";
-        for event in session.column(&sql::about(events, copy)).await? {
-            let (account, event) = (sql::account(copy), sql::name(&event));
-            session
-                .run(&format!("alter definer = {account} event {}.{event} disable", sql::name(copy)))
-                .await?;
-        }
-        let [from, to] = [live, copy].map(|database| format!("val({}.", sql::name(database)));
-        let counted = sql::about(COUNTED, copy).replace("{sequence}", &sql::literal(&from));
-        for [table, column, default] in session.texts::<3>(&counted).await? {
-            let (table, column, default) =
-                (sql::name(&table), sql::name(&column), default.replace(&from, &to));
-            session
-                .run(&format!(
-                    "alter table {}.{table} alter column {column} set default ({default})",
-                    sql::name(copy)
-                ))
-                .await?;
-        }
-        // What everybody may do, by the role PUBLIC or an account without a name, this login may do too.
-        if Maria::accounts(session, live).await?.iter().any(|account| account.login == copy && account.enters)
-        {
-            return Ok(Some(format!("every account has privileges on {live}, so the tool could reach it")));
-        }
-        session.run(&Maria::on(copy)).await.map(|()| None)
     }
 }

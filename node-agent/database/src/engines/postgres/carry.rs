@@ -1,6 +1,6 @@
 //! Keeping later writes on PostgreSQL: its tables, and the database in which a rollback's changes are tried.
 
-mod writer;
+pub(super) mod writer;
 
 use super::{
     ConnectedServers, Postgres,
@@ -11,7 +11,7 @@ use super::{
     sequences,
     session::{PostgresSession, Purpose},
     sql, timescale,
-    writes::with_epoch,
+    writes::with_epoch_of,
 };
 use crate::{
     Answer, DatabaseCode,
@@ -147,9 +147,10 @@ fn parsed<T: DeserializeOwned + Default>(json: &str) -> Answer<T> {
     if json.is_empty() { Ok(T::default()) } else { serde_json::from_str(json).map_err(unexpected) }
 }
 
-async fn catalog(found: &ConnectedServers, session: &PostgresSession) -> Answer<Catalog> {
+async fn catalog(session: &PostgresSession, has_timeline: bool) -> Answer<Catalog> {
     let filled = |query: &str| query.replace("{name}", NAME).replace("{from}", FROM);
-    let query = with_epoch(&filled(TABLES).replace("{reader}", READER).replace("{mark}", MARK), found);
+    let query =
+        with_epoch_of(&filled(TABLES).replace("{reader}", READER).replace("{mark}", MARK), has_timeline);
     let mut catalog = Catalog { tables: Default::default(), foreign_keys: Vec::new(), sql: &Expressions };
     for [name, id, from, into, role, has_access, mark, bytes, columns, keys] in session.texts(&query).await? {
         let (mark, into) =
@@ -210,6 +211,17 @@ impl Reader for TableReader {
     }
 }
 
+/// Those of the session's database.
+pub(super) async fn tables(session: PostgresSession, has_timeline: bool) -> Answer<Source> {
+    // Compiling these expressions takes longer than evaluating them.
+    session.run("set idle_in_transaction_session_timeout = 0; set work_mem = '64MB'; set jit = off").await?;
+    let standby = || DatabaseCode::Primary.refuse(format!("{} has become a standby", session.instance));
+    // First, because the transaction switches the write counters off, and no table would have a mark.
+    let (catalog, anywhere) = (catalog(&session, has_timeline).await?, session.value(ANYWHERE, &[]).await?);
+    let means = Confined::begin(&session, None).await?.into_means().ok_or_else(standby)?;
+    Ok(Source { catalog, reader: Box::new(TableReader { session, means, anywhere }) })
+}
+
 impl Postgres {
     /// A session in the live database, or in a restored one that admits nobody and stays so.
     pub(super) async fn enter_closed(
@@ -238,16 +250,7 @@ impl Postgres {
 #[async_trait]
 impl Carrier<ConnectedServers> for Postgres {
     async fn read_tables(&self, found: &ConnectedServers, database: &str) -> Answer<Source> {
-        let session = self.enter_closed(found, database, Purpose::ReadAll).await?;
-        // Compiling these expressions takes longer than evaluating them.
-        session
-            .run("set idle_in_transaction_session_timeout = 0; set work_mem = '64MB'; set jit = off")
-            .await?;
-        let standby = || DatabaseCode::Primary.refuse(format!("{} has become a standby", session.instance));
-        // First, because the transaction switches the write counters off, and no table would have a mark.
-        let (catalog, anywhere) = (catalog(found, &session).await?, session.value(ANYWHERE, &[]).await?);
-        let means = Confined::begin(&session, None).await?.into_means().ok_or_else(standby)?;
-        Ok(Source { catalog, reader: Box::new(TableReader { session, means, anywhere }) })
+        tables(self.enter_closed(found, database, Purpose::ReadAll).await?, found.place.has_positions()).await
     }
 
     async fn write_tables(&self, found: &ConnectedServers, database: &str) -> Answer<Box<dyn Writer>> {

@@ -5,14 +5,15 @@
 
 mod hand_over;
 mod outline;
+mod rollback;
 
 use super::{
-    ConnectedServers, Postgres, confined, digest,
+    ConnectedServers, Postgres, carry, confined, digest,
     dump::What,
     fencing_table::ServerSession,
     login_triggers,
     relay::{Relay, pass},
-    restore::{DUMP, Source, drop_database, settle},
+    restore::{DUMP, drop_database, settle},
     restore_point::RestorePoint,
     rights::readable,
     session::{Login, PostgresSession, Purpose, servers_limits},
@@ -21,7 +22,7 @@ use super::{
     trial_server, trial_standby,
 };
 use crate::{
-    Answer, Copied, Copier, DatabaseCode, Disks, Refusal, TrialCopy,
+    Answer, Copied, Copier, DatabaseCode, Disks, MigrationRecord, Refusal, TrialCopy,
     acts::Reach,
     lockout::sessions::PROGRAM,
     shared::{durable, instance::Instance},
@@ -29,9 +30,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
-    cluster::{BackupMethod, DatabaseSpec},
-    plan::trial::{BackupChoice, Outline, TrialPart},
+    cluster::BackupMethod,
+    plan::trial::{BackupChoice, KeptWrites, Outline, TrialPart},
 };
+use rollback::Dump;
 use secrecy::SecretString;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{net::UnixListener, time::Instant};
@@ -63,6 +65,7 @@ const ACTIVE: &str = "
 const POINT: &str = "point.json";
 
 /// See the module.
+#[derive(Clone)]
 struct Copy {
     relay: Arc<Relay>,
     /// Those of the copies that it includes.
@@ -72,8 +75,9 @@ struct Copy {
     sockets: Vec<String>,
     bytes: u64,
     backup: Option<BackupChoice>,
-    locks: Locks,
-    spec: DatabaseSpec,
+    locks: Arc<Locks>,
+    adapter: Arc<Postgres>,
+    dump: Dump,
     /// The role that stands in for the application's.
     owner: String,
 }
@@ -174,8 +178,24 @@ impl TrialCopy for Copy {
     }
 
     async fn value(&self, sql: &str) -> Answer<String> {
-        confined::operators_value(self.session(Purpose::Value).await?, &self.spec, Some(&self.owner), sql)
-            .await
+        let session = self.session(Purpose::Value).await?;
+        confined::operators_value(session, &self.adapter.spec, Some(&self.owner), sql).await
+    }
+
+    async fn tables(&self) -> Answer<crate::carry::Source> {
+        carry::tables(self.session(Purpose::ReadAll).await?, false).await
+    }
+
+    async fn rolled_back(
+        &self,
+        record: Option<&MigrationRecord>,
+    ) -> Answer<(Box<dyn TrialCopy>, KeptWrites)> {
+        let (copy, kept) = self.restore_again(record).await?;
+        Ok((Box::new(copy), kept))
+    }
+
+    fn forget_dump(&self) -> Answer<()> {
+        self.adapter.remove_trial_directory()
     }
 }
 
@@ -210,18 +230,18 @@ impl Copier for Postgres {
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         slowed.engine.rate = rate.map(Rate::megabytes);
         let copied = slowed.copy_live(&found, locks.copies(), &name, begins).await;
-        let kept = match (&copied, &backup) {
-            (Ok(_), Some(BackupChoice::Copy { dump })) => self.keep_dump(dump).await,
-            _ => Ok(()),
-        };
-        let forgotten = self.forget_dump().await.and(kept);
+        let forgotten = self.forget_trial_point().await;
         let handed = async {
-            let bytes = copied?;
+            let (bytes, mut dump) = copied?;
             forgotten?;
-            Ok((bytes, self.hand_over(&found, &locks, &name, &id).await))
+            if let Some(BackupChoice::Copy { dump: place }) = &backup {
+                self.keep_dump(place).await?;
+                dump.file = std::path::Path::new(place).join(DUMP);
+            }
+            Ok(((bytes, dump), self.hand_over(&found, &locks, &name, &id).await))
         };
-        let (bytes, (relay, differences)) = match handed.await {
-            Ok((bytes, Ok(handed))) => (bytes, handed),
+        let ((bytes, dump), (relay, differences)) = match handed.await {
+            Ok((copied, Ok(handed))) => (copied, handed),
             // No rollout does this.
             Ok((_, Err(refusal))) => {
                 return Ok(Copied::NotApart(format!("the copy could not be prepared: {refusal}")));
@@ -238,8 +258,9 @@ impl Copier for Postgres {
             sockets: sockets.iter().map(|at| format!("{}/.s.PGSQL.{}", at.host, at.port)).collect(),
             bytes,
             backup,
-            locks,
-            spec: self.spec.clone(),
+            locks: Arc::new(locks),
+            adapter: Arc::new(slowed),
+            dump,
             owner: hand_over::stand_in(&id),
         })))
     }
@@ -348,30 +369,28 @@ impl Postgres {
     async fn sweep_live(&self, server: &PostgresSession) -> Answer<()> {
         sweep(server, &self.trial_mark()).await?;
         self.drop_point_roles(server).await?;
-        self.forget_dump().await
+        self.forget_trial_point().await?;
+        self.remove_trial_directory()
     }
 
-    /// Removes the dump, and the restore point that it was made from.
-    async fn forget_dump(&self) -> Answer<()> {
-        let directory = self.trial_directory()?;
-        if let (BackupMethod::Program(_), Some(point)) =
-            (&self.spec.backup_method, RestorePoint::kept(&directory.join(POINT)))
+    /// Gives up the restore point that the dump was made from.
+    async fn forget_trial_point(&self) -> Answer<()> {
+        let file = self.trial_directory()?.join(POINT);
+        if let (BackupMethod::Program(_), Some(point)) = (&self.spec.backup_method, RestorePoint::kept(&file))
         {
             self.forget_point(&point).await?;
         }
-        durable::remove_dir_if_there(&directory).map_err(|error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", directory.display()))
-        })
+        durable::remove_file_if_there(&file).map_err(|error| unkept(&file, &error))
     }
 
-    /// Backs the live database up as of one moment, restores that as `name`, and compares both. Answers its size.
+    /// Backs the live database up as of one moment, restores that as `name`, and compares both. Answers its size and its dump.
     async fn copy_live(
         &self,
         found: &ConnectedServers,
         server: &PostgresSession,
         name: &str,
         begins: &(dyn Fn(TrialPart) + Send + Sync),
-    ) -> Answer<u64> {
+    ) -> Answer<(u64, Dump)> {
         let live = match self.trial_standby(found).await? {
             Some(standby) => standby,
             None => self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?,
@@ -390,18 +409,18 @@ impl Postgres {
         let bytes = size.parse().unwrap_or(0);
         let directory = self.trial_directory()?;
         durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
-        let (dump, mark) = (directory.join(DUMP), self.mark_beside(found));
+        let (file, mark) = (directory.join(DUMP), self.mark_beside(found));
         begins(TrialPart::Backup);
         // The upgrade trusts the backup program, so the whole restore is tried here.
         if matches!(self.spec.backup_method, BackupMethod::Program(_)) {
             self.could_save(found).await?;
-            let (make, properties) = self.noted(found, &live).await?;
+            let dump = Dump::new(file, self.noted(found, &live).await?);
             let point = self.save_point(found).await?;
             point.keep(&directory.join(POINT))?;
             self.verify_point(&point).await?;
             begins(TrialPart::ProveBackup);
-            let source = Source { dump: &dump, make: &make, properties: &properties };
-            return self.recover(found, server, (&point, source), name, &mark).await.map(|_| bytes);
+            self.recover(found, server, (&point, dump.source()), name, &mark).await?;
+            return Ok((bytes, dump));
         }
         // The server keeps the moment for as long as the transaction that exported it. All that time it cleans up no old rows, and
         // those that users change often get slower and slower: so all that needs the moment comes first.
@@ -411,10 +430,10 @@ impl Postgres {
         }
         keeper.run("begin isolation level repeatable read read only").await?;
         let moment = keeper.value("select pg_export_snapshot()", &[]).await?;
-        self.dump(login, &dump, &live, What::At(&moment)).await.map_err(of_reading)?;
-        let (make, properties) = self.noted(found, &live).await?;
+        self.dump(login, &file, &live, What::At(&moment)).await.map_err(of_reading)?;
+        let dump = Dump::new(file, self.noted(found, &live).await?);
         begins(TrialPart::ProveBackup);
-        let source = Source { dump: &dump, make: &make, properties: &properties };
+        let source = dump.source();
         // A rate is for the sake of the live server's users.
         let unslowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         let restorer = if found.trial_server.is_some() { &unslowed } else { self };
@@ -424,7 +443,8 @@ impl Postgres {
             // The upgrade does not rely on a dump.
             drop(keeper);
             restore.await?;
-            return settle(server, login, source, name).await.map(|()| bytes);
+            settle(server, login, source, name).await?;
+            return Ok((bytes, dump));
         }
         let read = async {
             if live.instance != found.primary.instance {
@@ -442,6 +462,7 @@ impl Postgres {
             (rows.map_err(of_reading)?, left_out?)
         };
         let copy = (name, source, left_out.as_slice(), mark.as_str());
-        restorer.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)
+        restorer.compare(found, server, &live, Some(rows), copy).await?;
+        Ok((bytes, dump))
     }
 }

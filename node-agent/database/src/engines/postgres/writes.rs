@@ -46,7 +46,11 @@ const EPOCH: &str = "
 
 /// A query with [`EPOCH`] wherever it says `{epoch}`. Without a timeline every start of the server may be a failover.
 pub(super) fn with_epoch(query: &str, found: &ConnectedServers) -> String {
-    let primary = if found.place.has_positions() {
+    with_epoch_of(query, found.place.has_positions())
+}
+
+pub(super) fn with_epoch_of(query: &str, has_timeline: bool) -> String {
+    let primary = if has_timeline {
         "substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8)"
     } else {
         "pg_postmaster_start_time()"

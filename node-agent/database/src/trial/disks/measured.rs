@@ -42,6 +42,11 @@ impl Measured {
         Some(Self { server, first, meter: Box::new(meter) })
     }
 
+    /// Free space and size of each disk, as first measured.
+    pub(super) fn disks(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.first.iter().filter(|volume| volume.needed > 0).map(|volume| (volume.free, volume.size))
+    }
+
     /// Why a copy does not fit. `reserve` says what must stay free of a disk with this free space and size.
     pub fn too_small(&self, reserve: fn((u64, u64)) -> u64) -> Option<String> {
         self.first.iter().find_map(|volume| {

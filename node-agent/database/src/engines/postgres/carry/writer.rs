@@ -62,7 +62,7 @@ const DEFERRABLE: &str = "
     select format('reindex index %s', i.indexrelid::regclass) from pg_index i join pg_class c on c.oid = i.indexrelid
     where not i.indimmediate and c.relkind = 'i' and coalesce(pg_partition_root(i.indrelid), i.indrelid)::oid::text = $1";
 
-pub(super) struct TableWriter {
+pub(in crate::engines::postgres) struct TableWriter {
     session: PostgresSession,
     /// Holds what the writing needs, and is dropped before the commit.
     schema: String,
