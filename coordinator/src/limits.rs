@@ -87,6 +87,10 @@ pub const LOOK_PAUSE: Millis = Millis::from_secs(1);
 /// When what would stop a rollout is looked at again.
 pub const LOOK_AGAIN: Millis = Millis::from_secs(30);
 
+/// A browser's request is dropped if the agent has left it alone for this long: the page has asked another agent, or given up.
+/// Far more than agents' clocks differ, and far less than the log remembers a request's id.
+pub const BROWSER_REQUEST_LATE: Millis = Millis::from_secs(60);
+
 /// Between two pieces of news to open consoles: an event is seen within half a second, and a busy rollout costs little.
 pub const NEWS_APART: Millis = Millis(200);
 

@@ -215,12 +215,21 @@ impl Api {
 
     /// Does what the same call of the command line does, with its rights and its refusals. Answers what was committed, or why
     /// nothing was.
-    pub(crate) async fn ask(
-        &self,
-        pass: &Pass,
-        request_id: String,
-        ask: Confirmation,
-    ) -> Result<String, String> {
+    ///
+    /// The page may have given the same request to an agent that fell silent. If that one has committed it, the checks here would
+    /// refuse what is already done, so the log's answer counts.
+    pub(crate) async fn ask(&self, pass: &Pass, id: String, ask: Confirmation) -> Result<String, String> {
+        let logged = || {
+            let state = self.group.follow().borrow().state.clone();
+            state.requests.iter().find(|(known, _)| known.0 == id).map(|(_, reply)| replied(reply))
+        };
+        if let Some(answer) = logged() {
+            return answer;
+        }
+        self.carry_out(pass, id.clone(), ask).await.or_else(|why| logged().unwrap_or(Err(why)))
+    }
+
+    async fn carry_out(&self, pass: &Pass, request_id: String, ask: Confirmation) -> Result<String, String> {
         let service = OperatorApi(self.clone());
         let with_reason = |reason: String| {
             self.request(pass, OperatorReasonRequest { request_id: request_id.clone(), reason })
@@ -242,6 +251,7 @@ impl Api {
                 service.apply(self.request(pass, message)).await
             }
             Confirmation::Withdraw { hash, reason } => {
+                let reason = reasoned(reason).map_err(|status| status.message().to_owned())?;
                 service
                     .withdraw(
                         self.request(pass, OperatorWithdrawRequest { request_id, plan_hash: hash.0, reason }),
@@ -313,8 +323,12 @@ fn told(answer: Result<OperatorReply, Status>) -> Result<String, String> {
     if !answer.faults.is_empty() {
         return Err(answer.faults);
     }
-    match stored::decode_reply(&answer.reply).map_err(|error| error.to_string())? {
+    replied(&stored::decode_reply(&answer.reply).map_err(|error| error.to_string())?)
+}
+
+fn replied(reply: &Reply) -> Result<String, String> {
+    match reply {
         Reply::Applied { rollout, .. } => Ok(rollout.map(|id| format!("rollout {id}")).unwrap_or_default()),
-        Reply::Rejected(rejection) => Err(dialog::refusal(&rejection)),
+        Reply::Rejected(rejection) => Err(dialog::refusal(rejection)),
     }
 }

@@ -43,6 +43,18 @@ pub fn json(status: StatusCode, value: &serde_json::Value) -> Response {
     answer(status, "application/json", value.to_string())
 }
 
+/// An answer whose parts must reach the browser at once.
+pub fn streamed(kind: &'static str, body: Body) -> Response {
+    let mut response = answer(StatusCode::OK, kind, body);
+    // Otherwise nginx holds them back until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+pub fn refused(why: &str) -> Response {
+    json(StatusCode::CONFLICT, &serde_json::json!({ "refused": why }))
+}
+
 /// For whoever has no pass, or one that has ended.
 pub fn nobody() -> Response {
     json(

@@ -9,8 +9,13 @@ const DIRECT_KEY = "lockkeeper-direct " + HOME;
 const STALE_MS = 3500;
 // A proxy needs time to give up on one agent and try the next.
 const CONNECT_MS = 8000;
+// A request gets more time to arrive if it is long: a phone sends at least so many characters in a millisecond.
+const UPLOAD_RATE = 20;
+// How often a request is sent to a proxy, which may choose another agent each time.
+const PROXY_TRIES = 3;
 // How many characters of a log the page holds.
 const LOG_MAX = 500_000;
+const IN_DOUBT = "\nAn agent that did not answer may have done it, or may still do it: check the page before you try again.";
 const SVG = new Set(["svg", "rect"]);
 
 const at = (id) => document.getElementById(id);
@@ -76,8 +81,12 @@ function fill(place, nodes) {
 // ---- from whom ---------------------------------------------------------------------------------------------------------
 
 let me, newest;
+// The highest entry of the log that an agent has known.
+let applied = 0;
 // Sections that were sent and are not shown yet.
 let waiting = {};
+// The ids of those that are.
+const filled = new Set();
 // When the data on the page arrived. Attempts to connect leave it alone.
 let updated = Date.now();
 let ended = false;
@@ -87,9 +96,24 @@ let current = HOME;
 
 const isStale = () => ended || Date.now() - updated > STALE_MS;
 
+// Leaves nothing that the pass has shown, also in a dialog.
+function empty() {
+  [newest, waiting] = [undefined, {}];
+  for (const id of filled) at(id).replaceChildren();
+  show({ title: "" });
+  at("question").close();
+  document.title = "Lockkeeper";
+}
+
 function take(line) {
   const told = JSON.parse(line);
+  if (told.withdrawn) {
+    // The next connection tells whether the pass has ended, or only has a lesser role.
+    applied = Math.max(applied, told.applied);
+    return empty();
+  }
   if (told.me) {
+    if (me && me.role !== told.role) empty();
     me = told;
     if (told.pass) sessionStorage.setItem(PASS_KEY, (pass = told.pass));
     if (told.origin + "/" === HOME) {
@@ -100,9 +124,12 @@ function take(line) {
   }
   Object.assign(waiting, told.sections);
   // Another agent may know less than the last one did.
-  if (newest && told.applied < newest.applied) return;
-  [newest, updated, ahead] = [told, Date.now(), told.as_of - Date.now()];
-  for (const [id, section] of Object.entries(waiting)) if (at(id)) fill(at(id), [section]);
+  if (told.applied < applied) return;
+  [newest, applied, updated, ahead] = [told, told.applied, Date.now(), told.as_of - Date.now()];
+  for (const id of Object.keys(waiting).filter(at)) {
+    fill(at(id), [waiting[id]]);
+    filled.add(id);
+  }
   waiting = {};
   tick();
 }
@@ -115,6 +142,7 @@ async function listen(place) {
   try {
     const answer = await fetch(place + "watch", { signal: cut.signal, headers: pass ? { authorization: "Bearer " + pass } : {} });
     ended = answer.status === 401;
+    if (ended) empty();
     if (!answer.ok) return;
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let text = "";;) {
@@ -155,6 +183,10 @@ function tick() {
   at("source").classList.toggle("old", warning !== "");
   at("source").dataset.state = ended ? "ended" : warning ? "stale" : newest ? "live" : "connecting";
   fill(at("said"), warning ? [warning] : []);
+  // A dialog covers the header.
+  const buttons = at("choices").querySelectorAll(".chosen");
+  for (const button of buttons) button.disabled = stale || sending === dialogs;
+  fill(at("unheard"), stale && buttons.length ? [warning] : []);
   if (!newest) return fill(at("age"), warning ? [] : ["Connecting …"]);
   // Nobody knows whether an outage has gone on since the last update.
   const until = stale ? newest.as_of : now();
@@ -172,24 +204,47 @@ function tick() {
 
 // ---- what people decide ------------------------------------------------------------------------------------------------
 
-// Any agent may answer; the request's id keeps a second one from doing it again.
-async function post(path, body) {
-  let status = "";
-  for (const place of new Set([current, ...places])) {
-    try {
-      const headers = { authorization: "Bearer " + pass, "content-type": "application/json" };
-      const answer = await fetch(place + path, { method: "POST", headers, body });
-      status = ` (HTTP ${answer.status})`;
-      return await answer.json();
-    } catch {
-      // The next one.
+// An agent that works on a request sends a blank line every second, so a long check is told from a hang.
+async function postTo(address, body) {
+  const cut = new AbortController();
+  let silence = setTimeout(() => cut.abort(), CONNECT_MS + body.length / UPLOAD_RATE);
+  try {
+    const headers = { authorization: "Bearer " + pass, "content-type": "application/json" };
+    const answer = await fetch(address, { method: "POST", headers, body, signal: cut.signal });
+    const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let text = ""; ; ) {
+      const { done, value } = await reader.read();
+      if (done) return text.trimStart().startsWith("{") ? JSON.parse(text) : { failed: ` (HTTP ${answer.status})` };
+      text += value;
+      clearTimeout(silence);
+      silence = setTimeout(() => cut.abort(), CONNECT_MS);
     }
+  } catch {
+    return { failed: "" };
+  } finally {
+    clearTimeout(silence);
   }
-  const doubt = path === "ask" ? " It may have been done: check the page before you try again." : "";
-  return { refused: `No agent answered${status}.${doubt}` };
 }
 
+// Asks one agent after another until one answers, and calls `body` for each. `missed` is called for each that does not answer,
+// and may still have the request.
+async function post(path, body, missed = () => {}) {
+  const untried = places.size > 1 ? [...places] : Array(PROXY_TRIES).fill(HOME);
+  let status = "";
+  while (untried.length && !ended) {
+    // The agent that sends the news comes first.
+    const [place] = untried.splice(Math.max(0, untried.indexOf(current)), 1);
+    const answer = await postTo(place + path, body());
+    if (answer.failed === undefined) return answer;
+    status = answer.failed || status;
+    missed();
+  }
+  return { refused: `No agent answered${status}.` };
+}
+
+// Counts the dialogs shown so far. `sending` is the number of one whose request is on its way.
 let dialogs = 0;
+let sending;
 
 // Returns a function that says whether this dialog is still the one on the screen.
 function show({ title, body, field = "", required = false, choices = [], status = "" }) {
@@ -206,17 +261,26 @@ function show({ title, body, field = "", required = false, choices = [], status 
   const buttons = choices.map(([label, ask]) => button(label, "chosen", () => choose(ask, isOpen)));
   at("choices").replaceChildren(button("Close", "", () => at("question").close()), ...buttons);
   if (!at("question").open) at("question").showModal();
+  tick();
   return isOpen;
 }
 
 async function choose(ask, isOpen) {
+  const reason = (at("reason").value = at("reason").value.trim());
   if (!at("reason").reportValidity()) return;
-  const buttons = at("choices").querySelectorAll(".chosen");
-  buttons.forEach((button) => (button.disabled = true));
+  const mine = (sending = dialogs);
+  tick();
   at("answer").textContent = ask.what === "apply" ? "Running the preflight checks …" : "Sending …";
-  const [id, reason] = [crypto.getRandomValues(new Uint32Array(4)).join("-"), at("reason").value];
-  const { refused } = await post("ask", JSON.stringify({ ...ask, id, reason, reference: reason }));
-  buttons.forEach((button) => (button.disabled = false));
+  // The log carries out an id only once. While a silent agent may have it, another click repeats it.
+  const id = ask.id ?? crypto.getRandomValues(new Uint32Array(4)).join("-");
+  const body = () => JSON.stringify({ ...ask, id, reason, reference: reason, sent: now() });
+  const answer = await post("ask", body, () => {
+    ask.id = id;
+    if (isOpen()) at("answer").textContent = "An agent does not answer. Trying another …";
+  });
+  if (sending === mine) sending = undefined;
+  const refused = answer.refused && answer.refused + (ask.id ? IN_DOUBT : "");
+  if (!newest) return;
   if (!isOpen()) return refused && show({ title: "Your last request failed", status: refused });
   if (ask.what === "rollback" && refused?.includes("LK3045")) {
     await question(at("asked").textContent, JSON.stringify({ open: "rollback-again" }), refused);
@@ -229,7 +293,7 @@ async function choose(ask, isOpen) {
 // `status` stays below the question.
 async function question(title, request, status = "") {
   for (let isOpen = show({ title, status: "Checking …" }); ; await sleep(200)) {
-    const { done, refused } = await post("dialog", request);
+    const { done, refused } = await post("dialog", () => request);
     if (!isOpen()) return;
     isOpen = show(done ? { ...done, status } : { title, status: refused });
     if (!done?.pending) return;
@@ -238,7 +302,8 @@ async function question(title, request, status = "") {
 
 async function readPlan(file) {
   const isOpen = show({ title: file.name, status: "Checking …" });
-  const { dialog, refused } = await post("plan", await file.text());
+  const text = await file.text();
+  const { dialog, refused } = await post("plan", () => text);
   if (isOpen()) show({ ...dialog, title: file.name, body: dialog && ["div", {}, ["p", {}, dialog.title], dialog.body], status: refused });
 }
 
@@ -247,7 +312,7 @@ async function showLog({ rollout, step, attempt }) {
   const isOpen = show({ title: `Log of step ${step}`, status: "Loading …" });
   const log = at("log");
   for (let offset = 0, cut = false; isOpen(); ) {
-    const { done, refused } = await post("log", JSON.stringify({ rollout, step, attempt, offset }));
+    const { done, refused } = await post("log", () => JSON.stringify({ rollout, step, attempt, offset }));
     if (!isOpen()) return;
     if (refused) {
       at("answer").textContent = refused;

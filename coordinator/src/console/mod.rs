@@ -8,6 +8,7 @@ mod answers;
 mod guests;
 mod news;
 mod pass;
+mod pulse;
 mod routes;
 pub mod site;
 mod who;

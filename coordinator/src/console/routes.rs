@@ -2,9 +2,13 @@
 
 use super::{
     Console, Pass,
-    answers::{answer, json, nobody, page},
+    answers::{answer, nobody, page, refused, streamed},
+    pulse,
 };
-use crate::api::{Api, operator_service};
+use crate::{
+    api::{Api, operator_service},
+    limits,
+};
 use axum::{
     Extension, Router,
     body::{Body, to_bytes},
@@ -14,6 +18,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::{get, post},
 };
+use futures::TryFutureExt as _;
 use lockkeeper_core::{identity::Right, observe::OutputQuery, time::Millis};
 use lockkeeper_pages::{LOOKS, dialog::Confirmation};
 use lockkeeper_proto::{port::Group as _, transport::PeerInfo};
@@ -22,7 +27,7 @@ use serde_json::json;
 use std::convert::Infallible;
 
 /// The largest request: a plan file, as over gRPC.
-const BODY_MAX: usize = crate::limits::ENVELOPE_MAX;
+const BODY_MAX: usize = limits::ENVELOPE_MAX;
 
 /// How much is read of a request without a valid pass, and for how long.
 const UNAUTHORISED_BODY_MAX: usize = 16 * 1024;
@@ -99,9 +104,8 @@ async fn watch(
     Extension(info): Extension<PeerInfo>,
     headers: HeaderMap,
 ) -> Response {
-    let Some(pass) = console.by_header(&headers).or_else(|| console.by_certificate(&info)) else {
-        return nobody();
-    };
+    let pass = console.by_header(&headers).or_else(|| console.by_certificate(&info));
+    let Some(pass) = pass.filter(|pass| console.counts(pass)) else { return nobody() };
     let pass = pass.opened();
     // The page may have to go on with another agent, where it has only this pass.
     // The log admits the guests of a longer link, until it is revoked.
@@ -113,27 +117,25 @@ async fn watch(
         yield Ok::<_, Infallible>(console.greeting(&pass));
         while let Some(line) = reader.next(&console.api, &actor).await {
             if !console.counts(&pass) {
+                // The page empties itself now, because it may not be let in again even to be refused.
+                let applied = console.api.group.follow().borrow().applied;
+                yield Ok(format!("{}\n", json!({ "withdrawn": true, "applied": applied })));
                 return;
             }
             yield Ok(line);
         }
     };
-    let mut response = answer(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines));
-    // Otherwise nginx holds the lines back until its buffer is full.
-    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-    response
+    streamed("application/x-ndjson", Body::from_stream(lines))
 }
 
 #[derive(Deserialize)]
 struct Asked {
     /// The same if the page asks another agent again.
     id: String,
+    /// When the page sent it, by the agents' clock.
+    sent: Option<u64>,
     #[serde(flatten)]
     ask: Confirmation,
-}
-
-fn refused(why: &str) -> Response {
-    json(StatusCode::CONFLICT, &json!({ "refused": why }))
 }
 
 /// Reads a short body first: leaving it unread resets the HTTP/2 stream, and some clients then discard the response.
@@ -151,14 +153,13 @@ async fn plan(State(console): State<Console>, headers: HeaderMap, body: Body) ->
     let Some(pass) = console.by_header(&headers) else { return turn_away(&console, body).await };
     let text = to_bytes(body, BODY_MAX).await.ok().and_then(|body| String::from_utf8(body.into()).ok());
     let Some(text) = text else { return refused("this is no plan file") };
-    match console.api.explain(&pass.actor(console.api.me.as_str()), &text).await {
-        Ok(told) => json(StatusCode::OK, &told),
-        Err(why) => refused(&why),
-    }
+    let api = console.api;
+    pulse::answer(api.clock.clone(), async move { api.explain(&pass.actor(api.me.as_str()), &text).await })
+        .await
 }
 
 /// Answers a JSON request of somebody who has a pass.
-async fn call<Q: DeserializeOwned, A: Serialize, F: Future<Output = Result<A, String>>>(
+async fn call<Q: DeserializeOwned, A: Serialize, F: Future<Output = Result<A, String>> + Send + 'static>(
     console: Console,
     headers: HeaderMap,
     body: Body,
@@ -170,15 +171,21 @@ async fn call<Q: DeserializeOwned, A: Serialize, F: Future<Output = Result<A, St
         Ok(request) => request,
         Err(error) => return refused(&error.to_string()),
     };
-    match serve(console.api, pass, request).await {
-        Ok(done) => json(StatusCode::OK, &json!({ "done": done })),
-        Err(why) => refused(&why),
-    }
+    let (clock, work) = (console.api.clock.clone(), serve(console.api, pass, request));
+    pulse::answer(clock, work.map_ok(|done| json!({ "done": done }))).await
 }
 
 /// Does what a person asks for.
 async fn ask(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
     call(console, headers, body, |api, pass, asked: Asked| async move {
+        // It may have lain in the socket of an agent that hung.
+        let age = asked.sent.map_or(0, |sent| api.clock.wall_ms().saturating_sub(sent));
+        if age > limits::BROWSER_REQUEST_LATE.0 {
+            return Err(format!(
+                "The request reached {} over a minute late, or the agents' clocks differ.",
+                api.me
+            ));
+        }
         api.ask(&pass, asked.id, asked.ask).await
     })
     .await
