@@ -4,6 +4,7 @@
 mod audience;
 mod audit;
 pub mod breakglass;
+mod decisions;
 mod halts;
 mod history;
 pub mod lanes;
@@ -13,6 +14,7 @@ mod members;
 pub mod pending;
 pub mod picture;
 pub mod rollback;
+mod runs;
 pub mod service;
 mod step;
 mod temporary;
@@ -23,6 +25,7 @@ pub use crate::rollout::state::names::{
 };
 pub use audience::Audience;
 pub use audit::{AuditView, audit};
+pub use decisions::{AcceptanceView, TurnView};
 pub use halts::{HaltView, halts};
 pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
@@ -180,6 +183,9 @@ pub struct RolloutView {
     /// Whether it was aborted or is being restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub goes_back: bool,
+    /// Who decided that, why and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turned_back: Option<TurnView>,
     /// The failure for which `on_failure` has turned it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic_rollback: Option<FailureView>,
@@ -248,6 +254,9 @@ pub struct CurrentView {
     /// Since when, log time.
     pub since: u64,
     pub token: String,
+    /// The plan's estimate for it, milliseconds; none from agents of an older build.
+    #[serde(default)]
+    pub estimate: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -367,6 +376,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let second = |s: &&StepView| twice && s.undo;
     RolloutView {
         goes_back: rollout.way() != crate::plan::Direction::Forward,
+        turned_back: TurnView::of(rollout),
         second_outage_began: steps
             .iter()
             .filter(second)
@@ -410,7 +420,11 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .then(|| rollout.events.last().map_or(rollout.started.0, |e| e.time.0)),
         done: count(settled.count()),
         total: count(way.len()),
-        current: steps.iter().filter(|s| s.state == StepState::Assigned).map(current).collect(),
+        current: steps
+            .iter()
+            .filter(|s| s.state == StepState::Assigned)
+            .map(|s| current(rollout, s))
+            .collect(),
         point_of_no_return: rollout.no_return().map(|t| t.0),
         outage_began: crate::rollout::automatic::outage_began(rollout).map(|time| time.0),
         outage_ended: completed
@@ -429,7 +443,7 @@ fn count(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }
 
-fn current(step: &StepView) -> CurrentView {
+fn current(rollout: &Rollout, step: &StepView) -> CurrentView {
     CurrentView {
         step: step.id,
         action: step.action.clone(),
@@ -437,5 +451,6 @@ fn current(step: &StepView) -> CurrentView {
         member: step.member.clone().unwrap_or_default(),
         since: step.began.unwrap_or_default(),
         token: step.token.clone().unwrap_or_default(),
+        estimate: rollout.step(crate::ids::StepId(step.id)).map(|planned| planned.estimate.0),
     }
 }

@@ -17,7 +17,7 @@ pub fn label(name: &str) -> &str {
         "judge again" => "check schema again",
         "ask" | "look" => "check",
         "make room" => "stop the old site",
-        "maintenance answer" => "maintenance page",
+        "maintenance answer" => "maintenance mode",
         "restart the upgrader" => "restart the migrating node",
         "shut the first start out" => "revoke temporary login",
         "take everybody out" => "drain all members",
@@ -39,6 +39,11 @@ pub fn command(argv: &[impl AsRef<str>]) -> String {
     let whole = Vec::from_iter(argv.iter().map(AsRef::as_ref)).join(" ");
     let whole = whole.trim_end();
     whole.split_once('\n').map_or_else(|| whole.to_owned(), |(first, _)| format!("{} ...", first.trim_end()))
+}
+
+/// A number with its noun: `1 row`, `2 rows`.
+pub fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// A temporary change, given its key. Other keys than that of a lockout explain themselves.

@@ -5,7 +5,7 @@ use super::{
     actions::Visitor,
     cards, halts, lanes,
     node::{Element, el, says},
-    parts::{events, folded, moment, part, state_word, temporary_changes},
+    parts::{approvals, events, fact, folded, moment, part, requests, temporary_changes},
     plan,
 };
 use lockkeeper_core::{
@@ -14,12 +14,13 @@ use lockkeeper_core::{
     rollout::{Rollout, State, state::FailedAttempt},
     time::{LogTime, running, span},
     view::{
-        self, EventView, HaltView, MemberView, RolloutState, RolloutView, StatusView,
+        self, ApprovalView, EventView, HaltView, MemberView, RolloutState, RolloutView, StatusView,
+        pending::standing,
         picture::{self, MemberPicture},
         service::{self, SILENT_MS, Service, Users},
     },
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Events shown, newest first: enough to see how it came to this.
 const EVENTS: usize = 30;
@@ -40,6 +41,7 @@ pub struct Page {
     pub holding: bool,
     pub halts: Vec<HaltView>,
     pub failed_attempts: Vec<FailedAttempt>,
+    pub approvals: Vec<ApprovalView>,
 }
 
 impl Page {
@@ -53,6 +55,7 @@ impl Page {
             failed_attempts: shown
                 .map(|rollout| rollout.incidents.failed_attempts.clone())
                 .unwrap_or_default(),
+            approvals: shown.iter().flat_map(|rollout| &rollout.approvals).map(ApprovalView::from).collect(),
             events: shown.map(view::events).unwrap_or_default(),
             forecast_outage: shown.map_or(0, |rollout| outage(&rollout.plan).0),
         }
@@ -60,17 +63,20 @@ impl Page {
 }
 
 /// The sections that are the same for everybody, each with the id of its place in the page.
-pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str, Element); 6] {
+pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str, Element); 7] {
     let now = page.status.stamp.as_of;
     let rollout = page.status.rollout.as_ref();
     let timeline =
         rollout.and_then(|rollout| lanes::picture(rollout, &page.halts, &page.failed_attempts, now, clock));
     let newest = page.events.iter().rev().filter(|event| !event.detail).take(EVENTS);
+    let has_plan =
+        state.submission.as_ref().is_some_and(|submission| standing(state, submission).0.is_open());
     [
-        ("now", now_part(page, state.submission.is_some(), clock)),
+        ("now", now_part(page, has_plan, clock)),
         ("pending", plan::submitted(state, LogTime(now), clock)),
         ("night", unless_empty("Timeline", timeline.unwrap_or(el("div")))),
         ("members", members(&page.status, now)),
+        ("approvals", unless_empty("Approvals", approvals(&page.approvals, clock))),
         ("owed", changes_part(rollout, clock)),
         ("events", unless_empty("Events", events(newest, clock))),
     ]
@@ -127,36 +133,29 @@ fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
             says("p", "No rollout yet. To begin one: ").put(says("code", "lockkeeper upgrade --to VERSION"));
         return top.all((!has_plan).then_some(hint));
     };
-    let state = says("strong", title(rollout, &picture::headline(rollout)))
-        .class("state")
-        .with("data-state", rollout.state.as_str());
-    let who = match rollout.ended {
-        Some(ended) => el("span").text("ended ").put(moment(ended, clock)),
-        None => el("span")
-            .text("started ")
-            .put(moment(rollout.started, clock))
-            .text(format!(" by {}", rollout.by)),
+    let start = picture::scheduled(rollout, status.stamp.as_of);
+    let word = match rollout.state {
+        RolloutState::Running if start.is_some() => "scheduled".to_owned(),
+        RolloutState::Running => picture::headline(rollout),
+        _ => picture::state_word(rollout).to_owned(),
+    };
+    let at = |what: String, at: u64| says("span", what).put(moment(at, clock));
+    let who = match (&rollout.turned_back, start) {
+        (Some(turn), _) => at(format!("{} by {} at ", turn.word(), turn.by), turn.at),
+        (None, Some(start)) => at(format!("by {}, starts at ", rollout.by), start),
+        (None, None) => at(format!("started by {} at ", rollout.by), rollout.started),
     };
     let line = el("p")
         .class("headline")
-        .put(state)
+        .put(says("strong", word).class("state").with("data-state", rollout.state.as_str()))
         .put(says("span", versions(rollout)))
         .put(says("span", format!("rollout {}", rollout.id)))
-        .put(who);
+        .put(who.class("who"))
+        .all(rollout.ended.map(|ended| at("ended ".to_owned(), ended)));
+    let closing = rollout.closing.as_deref().map(|text| says("p", text).class("closing"));
     // The figures of a past rollout would be mistaken for those of the plan below them.
-    let is_shown = !has_plan || rollout.ended.is_none();
-    let closing =
-        rollout.closing.as_deref().filter(|_| is_shown).map(|text| says("p", text).class("closing"));
-    top.put(line).all(closing).all(is_shown.then(|| clocks(page, rollout, clock)))
-}
-
-/// A rolling upgrade that was taken back is `aborted` in the log.
-fn title<'a>(rollout: &RolloutView, headline: &'a str) -> &'a str {
-    state_word(match headline {
-        "aborting" if picture::is_rollback(rollout) => "restoring",
-        "aborted" if picture::is_rollback(rollout) => "restored",
-        other => other,
-    })
+    let has_figures = !has_plan || rollout.ended.is_none();
+    top.put(line).all(closing).all(has_figures.then(|| clocks(page, rollout, clock)))
 }
 
 fn versions(rollout: &RolloutView) -> String {
@@ -184,9 +183,6 @@ fn users(page: &Page, rollout: &RolloutView) -> (Element, String) {
 /// The outage beside its forecast, progress, and whether a rollback is possible.
 fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
     let now = page.status.stamp.as_of;
-    let fact = |name: &str, value: Element, more: String| {
-        el("div").put(says("dt", name)).put(el("dd").put(value).put(says("small", more)))
-    };
     let outage = match picture::outage_ms(rollout, now) {
         None => says("b", "none"),
         Some(ms) if picture::outage_ended(rollout).or(rollout.ended).is_some() => says("b", running(ms)),
@@ -197,11 +193,8 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
         0 => "none planned".to_owned(),
         ms => format!("forecast {}", span(ms)),
     };
-    let left = if rollout.state == RolloutState::Running && rollout.forecast > 0 {
-        format!("about {} left", span(rollout.forecast))
-    } else {
-        String::new()
-    };
+    let steps = says("b", format!("{} of {}", rollout.done, rollout.total));
+    let left = picture::time_left(rollout, now).unwrap_or_default();
     let back = match rollout.point_of_no_return {
         Some(at) => el("b").text("passed ").put(moment(at, clock)),
         None => says("b", "not passed"),
@@ -213,13 +206,13 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
     };
     let users =
         rollout.ended.is_none().then(|| users(page, rollout)).map(|(word, who)| fact("Users", word, who));
-    let facts = el("dl").class("facts").all(users).put(fact("Outage", outage, forecast));
-    rollout
-        .hold
-        .iter()
-        .fold(facts, |facts, hold| facts.put(fact("Requests", says("b", hold.to_string()), String::new())))
-        .put(fact("Steps", says("b", format!("{} of {}", rollout.done, rollout.total)), left))
-        .put(fact("Point of no return", back, after.to_owned()))
+    el("dl")
+        .class("facts")
+        .all(users)
+        .put(fact("Outage", outage, forecast))
+        .all(rollout.hold.iter().map(requests))
+        .put(fact(if rollout.goes_back { "Steps back" } else { "Steps" }, steps, left))
+        .put(fact("Point of no return", back, after))
 }
 
 fn members(status: &StatusView, now: u64) -> Element {
@@ -279,12 +272,23 @@ pub fn former(state: &State, clock: Clock<'_>) -> Element {
             Some(ms) => format!("outage {}, forecast {}", span(ms), span(forecast)),
             None => "no outage".to_owned(),
         };
+        let turn = rollout.turned_back.as_ref();
+        let (by, at) = turn.map_or((&rollout.by, rollout.started), |turn| (&turn.by, turn.at));
+        let started = turn.map(|_| {
+            says("small", format!("started by {} at ", rollout.by)).put(moment(rollout.started, clock))
+        });
+        let approvers =
+            BTreeSet::from_iter(over.approvals.iter().map(|approval| approval.actor.name.as_str()));
+        let approved = (!approvers.is_empty())
+            .then(|| says("small", format!("approved by {}", Vec::from_iter(approvers).join(", "))));
         el("li")
-            .put(moment(rollout.started, clock))
+            .put(moment(at, clock))
             .put(says("span", versions(&rollout)))
-            .put(says("b", title(&rollout, rollout.state.as_str())))
+            .put(says("b", picture::state_word(&rollout)))
             .put(says("span", outage))
-            .put(says("span", format!("by {}", rollout.by)).class("said"))
+            .put(says("span", format!("by {by}")).class("said who"))
+            .all(started)
+            .all(approved)
             .put(says("code", format!("lockkeeper history --report {}", rollout.id)))
     };
     let list = el("ul").class("rows").all(state.history.iter().rev().take(FORMER).map(one));

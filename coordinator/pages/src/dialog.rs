@@ -19,6 +19,7 @@ use lockkeeper_core::{
     },
     time::LogTime,
     view::rollback::{BackupView, DatabaseLoss, RollbackView, ShownLoss, TABLES_SHOWN},
+    wording::count,
 };
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -257,7 +258,8 @@ fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock:
         Some(rows) => says(
             "b",
             format!(
-                "You will lose everything written since the backup. The server has counted {rows} row changes, not yet the latest."
+                "You will lose everything written since the backup. The server has counted {}, not yet the latest.",
+                count(rows, "row change")
             ),
         )
         .class("bad"),

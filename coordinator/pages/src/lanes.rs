@@ -90,7 +90,7 @@ pub fn picture(
         el("li").put(sign).text(word)
     });
     let axis = el("p").class("axis").put(moment(from, clock)).put(moment(to, clock));
-    Some(el("div").put(list).put(axis).put(el("ul").class("legend").all(legend)))
+    Some(el("div").class("timeline").put(list).put(axis).put(el("ul").class("legend").all(legend)))
 }
 
 fn told(span: &Span) -> String {

@@ -6,6 +6,7 @@ use super::{
 };
 use lockkeeper_core::{
     output,
+    rollout::hold::HoldFigures,
     view::{ApprovalView, ChangeState, ChangeView, EventView, StepView},
     wording,
 };
@@ -71,6 +72,16 @@ pub fn paragraph(text: impl Into<String>) -> Element {
     says("p", text).class("said")
 }
 
+/// A box with one figure, and a remark below it.
+pub fn fact(name: &str, value: Element, remark: impl Into<String>) -> Element {
+    el("div").put(says("dt", name)).put(el("dd").put(value).put(says("small", remark).class("said")))
+}
+
+/// What became of held requests.
+pub fn requests(hold: &HoldFigures) -> Element {
+    fact("Requests", says("span", hold.to_string()), "")
+}
+
 /// A part that opens with a click.
 pub fn folded(title: impl Into<String>) -> Element {
     el("details").put(says("summary", title))
@@ -88,13 +99,4 @@ pub fn error(text: &str) -> Element {
         (what, output) => says("span", format!("{what}\n")).put(says("code", output)),
     }
     .class("said")
-}
-
-/// The state of a rollout in the words of the buttons.
-pub fn state_word(state: &str) -> &str {
-    match state {
-        "restoring" => "rolling back",
-        "restored" => "rolled back",
-        other => other,
-    }
 }

@@ -3,10 +3,10 @@
 use super::{
     Clock,
     node::{Element, el, says},
-    parts::{approvals, capitalised, folded, moment, paragraph, part},
+    parts::{approvals, capitalised, fact, folded, moment, paragraph, part},
 };
 use lockkeeper_core::{
-    ids::DatabaseName,
+    ids::{DatabaseName, StepId},
     plan::{
         ActionKind, Plan, PlanReport, PlannedCommand, commands,
         report::{ReportLine, Ruler},
@@ -49,8 +49,7 @@ pub(super) fn title(plan: &Plan) -> String {
 /// Everything that a decision about a plan rests on.
 pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>) -> Element {
     let (report, given) = (PlanReport::new(plan, None, Vec::new()), pending::approvals(state, &plan.hash));
-    let fact =
-        |name: &str, value: String| el("div").put(says("dt", name)).put(el("dd").put(says("b", value)));
+    let fact = |name: &str, value: String| fact(name, says("b", value), "");
     let outage = match report.forecast.outage.0 {
         0 => "none".to_owned(),
         ms => span(ms),
@@ -62,9 +61,10 @@ pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>)
         .put(fact("Expected duration", span(report.forecast.total.0)))
         .put(fact("Members", members.join(", ")))
         .put(fact("Approvals", format!("{} of {}", given.len(), plan.policy.approvals)));
-    let facts = report.hold.iter().fold(facts, |facts, hold| facts.put(fact("Hold", hold.to_string())));
-    let facts =
-        report.client_wait.iter().fold(facts, |facts, wait| facts.put(fact("Clients", wait.to_string())));
+    let holds = report.hold.iter().map(|hold| {
+        let text = says("p", format!("Requests are held at {hold}."));
+        if hold.fits { text } else { text.class("warn") }
+    });
     let rollback = match report.point_of_no_return {
         _ if report.clean_up => {
             "This cannot be undone, and the last upgrade can no longer be rolled back.".to_owned()
@@ -82,11 +82,15 @@ pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>)
         .warnings
         .iter()
         .map(|w| says("p", format!("Warning {}: {}; {}", w.code, w.message, w.help)).class("warn"));
+    let tried = state.trials.of_plan(plan, now);
+    // The trial comes first, so that a phone shows its verdict without scrolling.
     el("div")
+        .all((migrates || !tried.is_empty()).then(|| trials(&tried, Changes::Folded, clock)))
         .put(facts)
         .put(approvals(&given, clock))
-        .all(migrates.then(|| trials(&state.trials.of_plan(plan, now), clock)))
         .all(warnings)
+        .all(holds)
+        .all(report.client_wait.map(|wait| paragraph(wait.to_string())))
         .all(report.window.iter().map(|window| paragraph(format!("Maintenance window: {window}"))))
         .put(paragraph(rollback))
         .put(folded(format!("Steps ({})", plan.steps.len())).put(lines(&report.lines)))
@@ -107,18 +111,23 @@ fn lines(all: &[ReportLine]) -> Element {
             Ruler::PointOfNoReturn => "Point of no return",
             Ruler::OutageEnds => "Outage ends",
         });
-        let numbers = match line.steps.as_slice() {
-            [first, .., last] => format!("{first}–{last}"),
-            one => one.iter().map(ToString::to_string).collect(),
-        };
         let row = el("li")
-            .put(says("small", numbers))
+            .put(says("small", numbers(&line.steps)))
             .put(says("b", &*line.place))
             .put(says("span", &*line.what).class("said"))
             .put(says("small", format!("{}{}", line.about, if line.each { " each" } else { "" })));
         ruler.map(|text| says("li", text).class("ruler")).into_iter().chain([row])
     });
     el("ol").class("rows steps").all(rows)
+}
+
+/// Such as `5, 7, 9–12`.
+fn numbers(steps: &[StepId]) -> String {
+    let ranges = steps.chunk_by(|step, next| step.0 + 1 == next.0).map(|range| match range {
+        [first, .., last] => format!("{first}–{last}"),
+        one => one.iter().map(ToString::to_string).collect(),
+    });
+    Vec::from_iter(ranges).join(", ")
 }
 
 /// Quoted, so that no character of a command is hidden.
@@ -153,14 +162,21 @@ fn safeguards(report: &PlanReport) -> Vec<Element> {
     .collect()
 }
 
-pub(super) fn trials(all: &Trials, clock: Clock<'_>) -> Element {
+/// How a trial shows what the migration changed. Paper cannot be clicked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Changes {
+    Folded,
+    Open,
+}
+
+pub(super) fn trials(all: &Trials, shown: Changes, clock: Clock<'_>) -> Element {
     if all.is_empty() {
         return says("p", "No trial of this upgrade is recorded.").class("warn");
     }
-    el("div").all(all.iter().filter_map(|(database, one)| trial(database, one, clock)))
+    el("div").all(all.iter().filter_map(|(database, one)| trial(database, one, shown, clock)))
 }
 
-fn trial(database: &DatabaseName, trial: &Trial, clock: Clock<'_>) -> Option<Element> {
+fn trial(database: &DatabaseName, trial: &Trial, shown: Changes, clock: Clock<'_>) -> Option<Element> {
     let (end, report) = (trial.end.as_ref()?, &trial.report);
     let verdict = match end.verdict {
         TrialVerdict::Succeeded if report.backup_only => says("b", "Only the backup was tried").class("warn"),
@@ -188,12 +204,14 @@ fn trial(database: &DatabaseName, trial: &Trial, clock: Clock<'_>) -> Option<Ele
     });
     let more = (report.more_changes > 0).then(|| says("li", format!("and {} more", report.more_changes)));
     let changes = el("ul").class("rows").all(changes).all(more);
+    let details = folded("What the migration changed");
+    let details = if shown == Changes::Open { details.with("open", "") } else { details };
     Some(
         el("div")
             .with("data-trial", end.verdict.as_str())
             .put(head.put(moment(end.at.0, clock)))
             .all(report.loss_warning().map(|warning| says("p", warning).class("warn")))
             .put(el("ul").all(notes.into_iter().map(|note| says("li", note).class("said"))))
-            .all((!changes.is_empty()).then(|| folded("What the migration changed").put(changes))),
+            .all((!changes.is_empty()).then(|| details.put(changes))),
     )
 }

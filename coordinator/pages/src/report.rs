@@ -3,30 +3,31 @@
 use super::{
     Clock, LOOKS, halts, lanes,
     node::{Element, el, says},
-    parts::{self, events, moment, part, step, temporary_changes},
-    plan,
+    parts::{self, events, fact, moment, part, requests, step, temporary_changes},
+    plan::{self, Changes},
 };
 use lockkeeper_core::{
     time::span,
     view::{HistoryRollout, RolloutView, Stamp, StepState, StepView, picture},
+    wording::count,
 };
 
 /// The HTML file. `cluster` may be empty where nobody knows its name any more.
 pub fn report(cluster: &str, entry: &HistoryRollout, stamp: &Stamp, clock: Clock<'_>) -> String {
     let rollout = &entry.rollout;
     let what = format!("{cluster} {} → {}", rollout.from, rollout.to);
-    let title = says("title", format!("{} ({})", what.trim(), rollout.state)).html();
+    let title = says("title", format!("{} ({})", what.trim(), picture::state_word(rollout))).html();
     let mut main = el("main")
         .put(says("h1", format!("Upgrade of {}", what.trim())))
         .put(summary(entry, stamp.as_of, clock))
         .put(failures(entry, stamp.as_of, clock))
-        .put(part("Trial").put(plan::trials(&entry.trials, clock)))
+        .put(part("Trial").put(plan::trials(&entry.trials, Changes::Open, clock)))
         .put(approvals(entry, clock));
     if let Some(picture) = lanes::picture(rollout, &entry.halts, &entry.failed_attempts, stamp.as_of, clock) {
         main = main.put(part("Timeline").put(picture));
     }
     let main = main
-        .put(steps(rollout, clock))
+        .put(steps(&entry.runs(), clock))
         .put(changed(rollout, clock))
         .put(lost(entry, clock))
         .put(part("Events").put(events(entry.events.iter().filter(|event| !event.detail), clock)))
@@ -43,7 +44,11 @@ pub fn report(cluster: &str, entry: &HistoryRollout, stamp: &Stamp, clock: Clock
 /// How it ended, when, and how long users were out.
 fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
     let rollout = &entry.rollout;
-    let fact = |name: &str, value: Element| el("div").put(says("dt", name)).put(el("dd").put(value));
+    let decided = |at: u64, by: &str| el("b").put(moment(at, clock)).text(format!(" by {by}"));
+    let turn = rollout.turned_back.as_ref().map(|turn| {
+        fact(&parts::capitalised(turn.word()), decided(turn.at, &turn.by), &*turn.reason).class("turn")
+    });
+    let fact = |name: &str, value: Element| fact(name, value, "");
     let outage = match picture::outage_ms(rollout, now) {
         None => says("b", "none"),
         Some(ms) => says("b", span(ms)).text(match entry.forecast_outage {
@@ -70,23 +75,19 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         .class("facts")
         .put(fact(
             "Result",
-            says("strong", parts::state_word(rollout.state.as_str()))
+            says("strong", picture::state_word(rollout))
                 .class("state")
                 .with("data-state", rollout.state.as_str()),
         ))
-        .put(fact("Started", el("b").put(moment(rollout.started, clock)).text(format!(" by {}", rollout.by))))
+        .put(fact("Started", decided(rollout.started, &rollout.by)))
+        .all(turn)
         .put(fact("Ended", ended))
         .put(fact("Outage", outage))
-        .put(fact("Halts", says("b", halted)));
-    let facts = rollout
-        .hold
-        .iter()
-        .fold(facts, |facts, hold| facts.put(fact("Requests", says("b", hold.to_string()))));
-    let facts = match upgraders.is_empty() {
-        true => facts,
-        false => facts.put(fact("Migrating node", says("b", upgraders.join(", ")))),
-    };
-    el("section").put(facts).put(el("p").text("Plan ").put(says("code", &*rollout.plan)))
+        .put(fact("Halts", says("b", halted)))
+        .all(rollout.hold.iter().map(requests))
+        .all((!upgraders.is_empty()).then(|| fact("Migrating node", says("b", upgraders.join(", ")))));
+    let closing = rollout.closing.as_deref().map(|text| says("p", text).class("closing"));
+    el("section").all(closing).put(facts).put(el("p").text("Plan ").put(says("code", &*rollout.plan)))
 }
 
 fn approvals(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
@@ -114,16 +115,15 @@ fn failures(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
     })
 }
 
-/// Every step that was taken, with what proves it; then those that were not needed, by their number alone.
-fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
-    let taken =
-        rollout.steps.iter().filter(|step| !matches!(step.state, StepState::Pending | StepState::NotNeeded));
+/// Every run of a step, with its result.
+fn steps(runs: &[StepView], clock: Clock<'_>) -> Element {
     let cells = |cells: [Element; 6]| el("tr").all(cells);
     let one = |taken: &StepView| {
         let began = taken.began.map_or(el("td"), |at| el("td").put(moment(at, clock)));
         let took = taken.began.zip(taken.ended).map(|(began, ended)| span(ended.saturating_sub(began)));
         let by = taken.member.clone().unwrap_or_default();
         let proof = match taken.state {
+            StepState::Done if taken.text.is_empty() => says("td", "done"),
             StepState::Done => el("td").class("said").text(&*taken.text),
             state => el("td")
                 .class("said")
@@ -143,9 +143,17 @@ fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
     };
     let heads =
         ["Step", "What", "Host", "Began", "Took", "Result"].map(|head| says("th", head).with("scope", "col"));
-    let table = el("table").put(el("thead").put(el("tr").all(heads))).put(el("tbody").all(taken.map(one)));
-    let told = format!("{} of {} steps are finished.", rollout.done, rollout.total);
-    part("Steps").put(says("p", told)).put(table)
+    let table =
+        el("table").put(el("thead").put(el("tr").all(heads))).put(el("tbody").all(runs.iter().map(one)));
+    let with = |state| runs.iter().filter(|run| run.state == state).count() as u64;
+    let back = runs.iter().filter(|run| run.undo).count();
+    let others = [(with(StepState::Failed), "failed"), (with(StepState::Assigned), "under way")];
+    let others =
+        others.into_iter().filter(|(runs, _)| *runs > 0).map(|(runs, word)| format!(", {runs} {word}"));
+    let back = if back > 0 { format!(", {back} of them to go back") } else { String::new() };
+    let (all, done) = (count(runs.len() as u64, "step"), with(StepState::Done));
+    let told = format!("{all} ran{back}: {done} done{}.", String::from_iter(others));
+    part("Steps").put(says("p", told).class("count")).put(table)
 }
 
 fn changed(rollout: &RolloutView, clock: Clock<'_>) -> Element {
@@ -164,13 +172,17 @@ fn changed(rollout: &RolloutView, clock: Clock<'_>) -> Element {
 /// What was given up, by whose word: rows of a restore, members that were left out.
 fn lost(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
     let restored = entry.restore.iter().map(|restore| {
-        let rows = match restore.accept_loss.as_deref() {
-            None if restore.accepted.is_empty() => "no data loss was accepted".to_owned(),
-            None => "the loss that the preview showed was accepted".to_owned(),
-            Some("all") => "the loss of all data written since the backup was accepted".to_owned(),
-            Some(rows) => format!("the loss of up to {rows} rows was accepted"),
+        let came = match restore.accept_loss {
+            _ if !restore.acceptances.is_empty() => "was ordered",
+            None if restore.accepted.is_empty() => "was ordered, and no data loss was accepted",
+            // An agent of an earlier release has answered.
+            None | Some(_) => "was ordered; the events say who accepted its data loss",
         };
-        word("Rollback to the backup", &rows, (&restore.by, &restore.reason, restore.at), clock)
+        word("Rollback to the backup", came, (&restore.by, &restore.reason, restore.at), clock)
+    });
+    let accepted = entry.restore.iter().flat_map(|restore| &restore.acceptances).map(|one| {
+        let what = format!("The loss of {}", one.loss);
+        word(&what, "was accepted", (&one.by, &one.reason, one.at), clock).class("accepted")
     });
     let carried = entry.restore.iter().flat_map(|restore| &restore.carried).map(|(database, report)| {
         let came = match report.losses() {
@@ -184,7 +196,7 @@ fn lost(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
         .left_out
         .iter()
         .map(|left| word(&left.what, "was excluded", (&left.by, &left.reason, left.at), clock));
-    let list = el("ul").class("rows").all(restored).all(carried).all(left);
+    let list = el("ul").class("rows").all(restored).all(accepted).all(carried).all(left);
     let part = part("Data loss and exclusions");
     if list.is_empty() { part.put(says("p", "None.")) } else { part.put(list) }
 }
@@ -194,7 +206,7 @@ fn word(what: &str, came: &str, (by, reason, at): (&str, &str, u64), clock: Cloc
     el("li")
         .put(says("b", what))
         .put(says("span", came))
-        .put(says("span", format!("{by}: {reason}")).class("said"))
+        .put(says("span", format!("by {by}: {reason}").trim_end_matches(": ")).class("said"))
         .put(el("small").put(moment(at, clock)))
 }
 

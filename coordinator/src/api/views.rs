@@ -100,7 +100,12 @@ impl Api {
     }
 
     pub(super) fn history_json(&self, view: &View) -> String {
-        json(&view::history(&view.state, &self.trail.read(), self.stamp(view)))
+        let mut history = view::history(&view.state, &self.trail.read(), self.stamp(view));
+        // Only the status knows whether users are served, and it is of the latest rollout.
+        if let Some((latest, seen)) = history.rollouts.last_mut().zip(self.status(view).rollout) {
+            latest.rollout.closing = seen.closing;
+        }
+        json(&history)
     }
 
     pub(super) fn pending_json(&self, view: &View) -> String {

@@ -67,7 +67,8 @@ impl News {
             }
             api.sightings.refresh().await;
             let view = views.borrow_and_update().clone();
-            let last = view.state.history.back().map(|rollout| (rollout.id, rollout.way()));
+            let history = &view.state.history;
+            let last = history.back().map(|rollout| (history.len(), rollout.id, rollout.status()));
             if over.0 != last || over.1.is_empty() {
                 over = (last, json(&former(&view.state, &unwritten)).into());
             }

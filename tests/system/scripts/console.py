@@ -4,12 +4,13 @@
 Reads a JSON object from its argument: `plan` (file), `links` (by person), `agents` (by address: process id), `leader`
 (address) and its name `led`, `shots` (directory), `typed` and `name` (texts that somebody typed), `holds` (a file that
 keeps the upgrade from ending), `went_on` (one that tells that the leader is not missed any more), `mail` and `chat`
-(addresses where notices arrive). Prints what it measured and what arrived, as JSON."""
+(addresses where notices arrive), `program` and `context` (the admin's). Prints what it measured and what arrived, as JSON."""
 
 import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -39,6 +40,8 @@ QUIET = [
     "--disable-sync",
 ]
 GRAVE = {"serious", "critical"}
+# The reason of a request that two agents get.
+ONCE = "asked of two agents"
 
 
 def main() -> None:
@@ -162,6 +165,11 @@ def follow(browser: Browser, night: dict) -> dict:
     # What somebody called a stage is shown as it is called. That stage lasts until its file is removed.
     expect(vera.locator("#now .state")).to_have_text(night["name"], timeout=MANY_STEPS)
     told["late_ms"] = late(vera, olga)
+    status = json.loads(lockkeeper(night, "status", "--json"))
+    busy = {night["led"], status["rollout"]["grant"]["main"]["member"]}
+    follower = next(member["address"] for member in status["members"] if member["name"] not in busy)
+    elsewhere = person(night["links"]["olga"].replace(night["leader"], follower))
+    told["past_a_hang_s"] = decide_past_a_hang(elsewhere, night["agents"][follower])
     decide(olga, "Pause", night["typed"])
     expect(vera.locator("#now .state")).to_have_text("paused")
     said = vera.locator("#events .said", has_text=night["typed"].split("\n")[0]).first
@@ -191,6 +199,13 @@ def follow(browser: Browser, night: dict) -> dict:
     assert wide <= PHONE["width"], f"the phone's page is {wide} wide"
     shoot(phone, "completed-390")
     shoot(vera, "completed-1440")
+    expect(vera.locator("#approvals")).to_contain_text("approved by rita")
+    (rollout,) = json.loads(lockkeeper(night, "history", "--json", "--linearizable"))["rollouts"]
+    assert sum(ONCE in event["text"] for event in rollout["events"]) == 1, rollout["events"]
+
+    lockkeeper(night, "operator", "revoke", "vera", "--reason", "has left")
+    expect(vera.locator("#source")).to_have_attribute("data-state", "ended")
+    expect(vera.locator("main")).to_have_text("")
 
     assert not faults, faults
     strangers = asked - set(night["agents"])
@@ -215,6 +230,37 @@ def decide(page: Page, what: str, reason: str | None = None) -> None:
         dialog.get_by_role("textbox").fill(reason)
     dialog.get_by_role("button", name=what).click()
     expect(dialog).not_to_be_visible()
+
+
+def lockkeeper(night: dict, *words: str) -> str:
+    return subprocess.run([night["program"], "--context", night["context"], *words], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def decide_past_a_hang(page: Page, agent: int) -> float:
+    """The page's agent hangs with a request in its socket, and wakes when another has carried it out. Returns the wait."""
+    asked = []
+    page.on("request", lambda request: request.url.endswith("/ask") and asked.append(request.post_data_json))
+    page.get_by_role("button", name="Pause …").click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_role("textbox").fill(ONCE)
+    os.kill(agent, signal.SIGSTOP)
+    since = time.monotonic()
+    try:
+        dialog.get_by_role("button", name="Pause").click()
+        expect(dialog).not_to_be_visible()
+        waited = time.monotonic() - since
+        decide(page, "Resume")
+    finally:
+        os.kill(agent, signal.SIGCONT)
+    # `post` asks the agent that woke. It answers from the log, although there is nothing to resume any more.
+    pause, resume = asked[0], asked[-1]
+    for repeated in (pause, resume):
+        answer = post(page, "ask", repeated | {"sent": None})
+        assert "done" in answer, answer
+    answer = post(page, "ask", pause | {"id": "overdue", "sent": pause["sent"] - 120_000})
+    assert "refused" in answer, answer
+    page.close()
+    return round(waited, 1)
 
 
 def late(reader: Page, actor: Page) -> dict:

@@ -287,6 +287,7 @@ def play(browser: Browser, stack: ExitStack) -> dict:
 
     lockkeeper("rita", "operator", "revoke", "rita", "--id", lasting["id"], "--reason", "lost")
     state_is(phone, "#source", "ended")
+    expect(phone.locator("main")).to_have_text("")
     stack.callback(os.kill, pid("n1"), signal.SIGCONT)
     measured["stale_after_freeze_s"] = seconds_until_stale(operator, signal.SIGSTOP)
     expect(phone.locator("#said")).to_contain_text("lockkeeper console")

@@ -4,6 +4,7 @@ use super::{
     moment::{Moment, span},
     picture, source,
     table::Table,
+    visible,
 };
 use lockkeeper_core::view::{ChangeState, HistoryRollout, HistoryView, StepState};
 
@@ -51,12 +52,27 @@ pub fn text(view: &HistoryView, detail: Detail, moment: &Moment, verbose: bool) 
             ]);
         }
         text.push_str(&table.text());
+        text.extend(view.rollouts.iter().flat_map(|entry| decisions(entry, moment)));
         if detail == Detail::Diff {
             view.rollouts.iter().for_each(|r| text.push_str(&diff(r, moment, verbose)));
         }
         text.push('\n');
     }
     text + &source::line(&view.stamp, moment) + "\n"
+}
+
+/// Who turned a rollout back and who accepted a loss, a line each. The table names only who started it.
+fn decisions(entry: &HistoryRollout, moment: &Moment) -> Vec<String> {
+    let line = |what: &str, by: &str, at: u64, reason: &str| {
+        let line = format!("rollout {}: {what} by {by} at {}: {reason}", entry.rollout.id, moment.stamp(at));
+        format!("{}\n", visible::line(line.trim_end_matches(": ")))
+    };
+    let turn =
+        entry.rollout.turned_back.iter().map(|turn| line(turn.word(), &turn.by, turn.at, &turn.reason));
+    let accepted = entry.restore.iter().flat_map(|restore| &restore.acceptances);
+    let accepted =
+        accepted.map(|one| line(&format!("loss of {} accepted", one.loss), &one.by, one.at, &one.reason));
+    turn.chain(accepted).collect()
 }
 
 /// `+` was done, `-` was given back, `*` is or stays changed, `!` failed.
@@ -96,11 +112,7 @@ fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
             halt.cause
         ));
     }
-    for step in r
-        .steps
-        .iter()
-        .filter(|s| matches!(s.state, StepState::Done | StepState::Failed | StepState::Assigned))
-    {
+    for step in entry.runs() {
         let mark = match (step.state, step.undo) {
             (StepState::Failed, _) => '!',
             (StepState::Done, false) => '+',

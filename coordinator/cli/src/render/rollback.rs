@@ -48,7 +48,8 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
         lines.push(match backup.lost.rows {
             Some(0) if !view.loses_rows() => "  It has been locked since; no rows are lost.".to_owned(),
             Some(rows) => format!(
-                "  LOST: everything written since. The server has counted {rows} row changes, not yet the latest."
+                "  LOST: everything written since. The server has counted {}, not yet the latest.",
+                lockkeeper_core::wording::count(rows, "row change")
             ),
             None if backup.lost.tables.is_empty() => {
                 "  LOST: everything written since; how much is unknown.".to_owned()

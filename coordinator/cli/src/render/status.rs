@@ -131,11 +131,7 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
         let over = if picture::outage_ended(rollout).is_some() { " (over)" } else { "" };
         parts.push(format!("outage {}{over}", running(outage)));
     }
-    if matches!(rollout.state, RolloutState::Running | RolloutState::Aborting | RolloutState::Restoring)
-        && rollout.forecast > 0
-    {
-        parts.push(format!("about {} left", span(rollout.forecast)));
-    }
+    parts.extend(picture::time_left(rollout, moment.now));
     if !back && !picture::is_over(rollout) {
         parts.push(match rollout.point_of_no_return {
             Some(_) => "a rollback restores the backup".to_owned(),
@@ -147,7 +143,7 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
             .into_iter()
             .chain(super::visible::block(&cause.output, SHOWN))
     });
-    let start = rollout.start_at.filter(|time| *time > moment.now && !back);
+    let start = picture::scheduled(rollout, moment.now);
     let start = start.map(|time| format!("starts at {}", moment.full(time)));
     let responses = rollout.responses.as_ref().map(|found| match found.error_rate {
         ErrorRate::Risen => format!("MORE ERRORS: {}", found.text()),

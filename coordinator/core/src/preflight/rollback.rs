@@ -65,6 +65,7 @@ pub fn obstacle(preview: &RollbackView, unused: bool) -> Option<String> {
         _ if let Some(why) = &backup.carry_unknown => {
             Some(format!("later writes to database {database} may be lost: {why}"))
         }
+        Some(1) => Some(format!("1 row was written to database {database} since it was unlocked")),
         Some(rows) => Some(format!("{rows} rows were written to database {database} since it was unlocked")),
         None => Some(format!(
             "database {database} has changed since it was unlocked, or its writes cannot be counted"

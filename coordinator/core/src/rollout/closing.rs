@@ -31,6 +31,9 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
             cause(rollout, failure)
         ),
         (Status::Aborted { .. }, None) if from == to => "The rollout was aborted.".to_owned(),
+        (Status::Aborted { .. }, None) if rollout.leaves_upgraded() => {
+            format!("The upgrade to {to} was aborted. Members that were already upgraded keep {to}.")
+        }
         (Status::Aborted { .. } | Status::Restored { .. }, None) => {
             format!("The upgrade to {to} was rolled back to {from}.")
         }
@@ -150,6 +153,7 @@ fn restored(rollout: &Rollout) -> String {
         (Loss::Rows(0), tables) => {
             format!("only the release's own writes to {} were discarded", public(&tables))
         }
+        (Loss::Rows(1), _) => "1 row that was written later is discarded".to_owned(),
         (Loss::Rows(rows), _) => format!("{rows} rows that were written later are discarded"),
         (Loss::Uncounted, _) => "what was written later is discarded".to_owned(),
     };

@@ -1,11 +1,14 @@
 //! Events in today's words. Nothing that this module returns is stored, so it can be reworded freely.
 
-use super::loss::UNCOUNTED;
+use super::{
+    keeping::{AcceptedLoss, AcceptedLosses},
+    loss::UNCOUNTED,
+};
 pub use crate::rollout::stored::v1::EventKind;
 use crate::{
     plan::ChangeKey,
     rollout::stored::v1::joined,
-    wording::{change, step_title},
+    wording::{change, count, step_title},
 };
 use std::fmt;
 
@@ -67,7 +70,10 @@ impl fmt::Display for EventKind {
                 format!("restore by {by}: {reason}; accepted losing all writes since the backup")
             }
             Self::RestoreOrdered { by, reason, accept_loss: Some(rows) } => {
-                format!("restore by {by}: {reason}; accepted losing {rows} rows written since the backup")
+                format!("restore by {by}: {reason}; accepted losing {} written since the backup", count(*rows, "row"))
+            }
+            Self::LossAccepted { by, reason, accepted } => {
+                format!("{by} accepted losing {}: {reason}", losses(accepted))
             }
             Self::TakenOver { database, by, to, restore_first, reason } => {
                 let on = list(" on ", &joined(to, ""));
@@ -96,6 +102,17 @@ impl fmt::Display for EventKind {
             plain => plain.sentence(),
         })
     }
+}
+
+/// What may be lost, such as `changes to tags in main`.
+pub(crate) fn losses(accepted: &AcceptedLosses) -> String {
+    let each = accepted.iter().map(|(database, loss)| match loss {
+        AcceptedLoss::All => format!("all writes to {database} since the backup"),
+        AcceptedLoss::Tables(tables) => {
+            format!("changes to {} in {database}", joined(tables, ", ").replace(char::is_control, "?"))
+        }
+    });
+    joined(each, " and ")
 }
 
 fn left_for(by: &str, changes: &[ChangeKey]) -> String {

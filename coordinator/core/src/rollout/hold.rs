@@ -134,7 +134,10 @@ pub struct HoldFigures {
 impl fmt::Display for HoldFigures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let longest = Millis::from_secs(self.longest_wait_ms.div_ceil(1000));
-        write!(f, "{} held for at most {longest}, {} failed", self.held, self.failed)?;
+        match self.held {
+            0 => write!(f, "none held, {} failed", self.failed)?,
+            held => write!(f, "{held} held for at most {longest}, {} failed", self.failed)?,
+        }
         match self.reloads {
             0 => Ok(()),
             1 => f.write_str("; HAProxy was reloaded during the hold"),

@@ -20,7 +20,7 @@ mod cause;
 pub mod clean_up;
 pub mod closing;
 pub mod command;
-mod event;
+pub(crate) mod event;
 pub mod evidence;
 pub mod excluded;
 pub mod exempt;

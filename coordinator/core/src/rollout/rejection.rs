@@ -123,7 +123,8 @@ pub enum Rejection {
 fn loss_text(rows: Option<u64>) -> String {
     match rows {
         Some(rows) => {
-            format!("restoring the backup loses {rows} rows written since the new version went live")
+            let rows = crate::wording::count(rows, "row");
+            format!("restoring the backup loses {rows} written since the new version went live")
         }
         None => "restoring the backup loses everything that clients have written since; the rows cannot be counted"
             .to_owned(),

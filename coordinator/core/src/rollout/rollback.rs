@@ -79,6 +79,26 @@ impl Rollout {
             - &of(&self.plan.undo, &|step| self.is_done(step.id))
     }
 
+    /// Whether it has turned back, but leaves members with the new release, as the abort of a rolling upgrade does.
+    pub(super) fn leaves_upgraded(&self) -> bool {
+        let switched = self.switched();
+        self.plan.undo.iter().any(|step| {
+            step.action.kind() == ActionKind::SwitchRelease
+                && self.phase(step.id) == Some(&StepPhase::NotNeeded)
+                && matches!(&step.target, Target::Member(member) if switched.contains(member))
+        })
+    }
+
+    /// Whether it takes back a release that was installed or has failed. Otherwise turning back is only an abort.
+    pub(crate) fn is_rollback(&self) -> bool {
+        match self.way() {
+            Direction::Forward => false,
+            Direction::Restore => true,
+            Direction::Undo if self.automatic.cause.is_some() => true,
+            Direction::Undo => self.has_tried(ActionKind::SwitchRelease) && !self.leaves_upgraded(),
+        }
+    }
+
     /// Whether an agent has a step of a migration attempt. A restore has to wait for its end.
     pub fn is_migrating(&self) -> bool {
         let assigned = |step: &Step| matches!(self.phase(step.id), Some(StepPhase::Assigned { .. }));

@@ -1,14 +1,16 @@
 //! `history`: finished rollouts and the active one, with what happened.
 
-use super::{RolloutView, Stamp, rollout_view};
+use super::{AcceptanceView, RolloutState, RolloutView, Stamp, StepState, StepView, rollout_view};
 use crate::{
     audit::Trail,
     carry::CarryReport,
     ids::DatabaseName,
     plan::{Timings, outage, trial::Trials},
     rollout::{
-        Course, Excluded, Exclusion, Rollout, State,
+        Course, EventKind, Excluded, Exclusion, Rollout, State,
+        closing::closing,
         keeping::AcceptedLosses,
+        notices::Users,
         people::CertificateOrigin,
         state::{Approval, Event, FailedAttempt},
         took,
@@ -55,6 +57,25 @@ pub struct HistoryRollout {
     /// The trials of this upgrade that were known at its start, by database.
     #[serde(default)]
     pub trials: Trials,
+    /// Runs of steps that `steps` no longer shows, because the step was repeated or reset since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_runs: Vec<StepView>,
+}
+
+impl HistoryRollout {
+    /// Every run of a step, in the order in which they began.
+    pub fn runs(&self) -> Vec<StepView> {
+        let ran = |step: &&StepView| !matches!(step.state, StepState::Pending | StepState::NotNeeded);
+        let mut runs =
+            Vec::from_iter(self.earlier_runs.iter().chain(self.rollout.steps.iter().filter(ran)).cloned());
+        // The record of a failed step has only its end.
+        for run in runs.iter_mut().filter(|run| run.began.is_none()) {
+            let is_it = |failed: &&FailedAttempt| (failed.step.0, failed.attempt.0) == (run.id, run.attempts);
+            run.began = self.failed_attempts.iter().find(is_it).map(|failed| failed.began.0);
+        }
+        runs.sort_by_key(|run| (run.began.or(run.ended), run.id));
+        runs
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +114,9 @@ pub struct RestoreView {
     /// The same for single databases and tables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub accepted: AcceptedLosses,
+    /// Who accepted each of these losses, why and when.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acceptances: Vec<AcceptanceView>,
     /// What was kept and lost of each database whose later writes were not discarded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub carried: BTreeMap<DatabaseName, CarryReport>,
@@ -129,7 +153,8 @@ pub fn history(state: &State, trail: &Trail, stamp: Stamp) -> HistoryView {
 
 fn told(trail: &Trail, r: &Rollout) -> HistoryRollout {
     HistoryRollout {
-        rollout: rollout_view(r),
+        // What users get is observed only for the latest rollout, by `status`.
+        rollout: RolloutView { closing: closing(r, Users::Unknown, None), ..rollout_view(r) },
         events: events(r),
         forecast_outage: outage(&r.plan).0,
         approvals: approvals(trail, r),
@@ -139,6 +164,7 @@ fn told(trail: &Trail, r: &Rollout) -> HistoryRollout {
                 reason: decision.reason.clone(),
                 at: decision.since.0,
                 accepted: r.rollback.as_ref().map(|rollback| rollback.accepted.clone()).unwrap_or_default(),
+                acceptances: super::decisions::acceptances(r, decision),
                 carried: (r.plan.targets.databases.keys())
                     .filter_map(|database| Some((database.clone(), r.carried(database)?)))
                     .collect(),
@@ -154,16 +180,28 @@ fn told(trail: &Trail, r: &Rollout) -> HistoryRollout {
         halts: super::halts::halts(r),
         failed_attempts: r.incidents.failed_attempts.clone(),
         trials: r.trials.clone(),
+        earlier_runs: super::runs::earlier(r),
     }
 }
 
 /// What happened in a rollout, oldest first.
 pub fn events(rollout: &Rollout) -> Vec<EventView> {
+    // The log calls a rollback that restores no backup an abort.
+    let rollback_since = match &rollout.course {
+        Course::Undo(decision) if rollout.is_rollback() => Some(decision.since),
+        Course::Forward { .. } | Course::Undo(_) | Course::Restore { .. } => None,
+    };
+    let text = |event: &Event| match &event.kind {
+        kind if rollback_since.is_none_or(|since| event.time < since) => kind.to_string(),
+        EventKind::Aborted { by, reason } => format!("rollback by {by}: {reason}"),
+        EventKind::Ended { status } if status == RolloutState::Aborted.as_str() => "rolled back".to_owned(),
+        kind => kind.to_string(),
+    };
     let event = |event: &Event| EventView {
         index: event.index.0,
         time: event.time,
         step: event.step.map(|step| step.0),
-        text: event.kind.to_string(),
+        text: text(event),
         detail: event.kind.is_detail(),
     };
     rollout.events.iter().map(event).collect()

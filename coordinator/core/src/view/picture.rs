@@ -223,10 +223,48 @@ pub const fn outage_ended(rollout: &RolloutView) -> Option<u64> {
     if rollout.second_outage_began.is_some() { rollout.second_outage_ended } else { rollout.outage_ended }
 }
 
-/// Whether the rollout takes back a release that had been installed, rather than only its preparations.
+/// Whether the rollout takes back a release, rather than only its preparations.
 pub fn is_rollback(rollout: &RolloutView) -> bool {
-    let switches_back =
-        |step: &StepView| step.undo && step.is(ActionKind::SwitchRelease) && step.began.is_some();
     [RolloutState::Restoring, RolloutState::Restored].contains(&rollout.state)
-        || rollout.steps.iter().any(switches_back)
+        || rollout.turned_back.as_ref().is_some_and(|turn| turn.is_rollback)
+}
+
+/// The state for people. In the log, a rollback that restores no backup is an abort.
+pub fn state_word(rollout: &RolloutView) -> &'static str {
+    match rollout.state {
+        RolloutState::Restoring | RolloutState::Aborting if is_rollback(rollout) => "rolling back",
+        RolloutState::Restored | RolloutState::Aborted if is_rollback(rollout) => "rolled back",
+        other => other.as_str(),
+    }
+}
+
+/// The time of `upgrade --at`, while the rollout still waits for it.
+pub fn scheduled(rollout: &RolloutView, now: u64) -> Option<u64> {
+    rollout.start_at.filter(|start| *start > now && !rollout.goes_back && !is_over(rollout))
+}
+
+/// By how much a step may exceed its estimate before that is mentioned.
+const LATE_MS: u64 = 5_000;
+
+/// How long the remaining steps will take; none while the rollout does not move. Nobody knows when a late step will end.
+pub fn time_left(rollout: &RolloutView, now: u64) -> Option<String> {
+    let moves = [RolloutState::Running, RolloutState::Aborting, RolloutState::Restoring];
+    if !moves.contains(&rollout.state) || scheduled(rollout, now).is_some() {
+        return None;
+    }
+    let (mut left, mut latest) = (rollout.forecast, None);
+    for current in &rollout.current {
+        let Some(estimate) = current.estimate else { continue };
+        let spent = now.saturating_sub(current.since);
+        left = left.saturating_sub(spent.min(estimate));
+        latest = latest.max(Some((spent.saturating_sub(estimate), current.step)));
+    }
+    match latest.filter(|(over, _)| *over >= LATE_MS) {
+        Some((over, step)) => {
+            let after =
+                if left > 0 { format!("; about {} left after it", span(left)) } else { String::new() };
+            Some(format!("step {step} is {} over its estimate{after}", span(over)))
+        }
+        None => (left > 0).then(|| format!("about {} left", span(left))),
+    }
 }

@@ -17,7 +17,7 @@ use lockkeeper_core::{
         rollout_view, status,
     },
 };
-use lockkeeper_pages::{Page, actions::Visitor, former, personal_sections, report, sections};
+use lockkeeper_pages::{Element, Page, actions::Visitor, former, personal_sections, report, sections};
 use std::collections::BTreeMap;
 
 /// What somebody may type as a reason.
@@ -40,15 +40,18 @@ fn shown(group: &mut Group) -> BTreeMap<&'static str, String> {
 }
 
 pub fn shown_to(group: &mut Group, actor: &Actor) -> BTreeMap<&'static str, String> {
+    elements(group, actor).into_iter().map(|(id, section)| (id, section.html())).collect()
+}
+
+pub fn elements(group: &mut Group, actor: &Actor) -> BTreeMap<&'static str, Element> {
     let facts = group.facts();
     let status = status(&group.state, stamp(group), &[], &BTreeMap::new(), &facts);
     let page = Page::of(&group.state, status);
     let clock = |at: u64| at.to_string();
-    let mut all: BTreeMap<_, _> =
-        sections(&group.state, &page, &clock).map(|(id, section)| (id, section.html())).into();
+    let mut all = BTreeMap::from(sections(&group.state, &page, &clock));
     let visitor = Visitor { state: &group.state, actor, quorum: true };
-    all.extend(personal_sections(&page, &visitor, &clock).map(|(id, section)| (id, section.html())));
-    all.insert("former", former(&group.state, &clock).html());
+    all.extend(personal_sections(&page, &visitor, &clock));
+    all.insert("former", former(&group.state, &clock));
     all
 }
 

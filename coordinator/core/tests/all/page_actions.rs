@@ -151,7 +151,7 @@ fn each_failure_is_one_card_and_stays_in_the_report() {
         told.rollouts[0].halts.iter().map(|halt| halt.ended.unwrap() - halt.since).collect();
     assert!(matches!(lasted[..], [60_000..70_000, 120_000..130_000]), "{lasted:?}");
     let html = report("", &told.rollouts[0], &told.stamp, &|at| at.to_string());
-    assert_eq!(html.matches("it did not work").count(), 2);
+    assert_eq!(html.matches("it did not work").count(), 4, "each as a halt, and as a run of its step");
     assert!(lasted.iter().all(|ms| html.contains(&span(*ms))));
 }
 

@@ -42,7 +42,7 @@ pub async fn state(job: &Job) -> ServiceState {
                 ),
             },
             End::Exited(STOPPED) => ServiceState::Stopped {
-                evidence: format!("{program} exited with status {STOPPED}{}", first_line(&result.stdout)),
+                evidence: format!("{program} reports that it is stopped{}", first_line(&result.stdout)),
             },
             other => ServiceState::Unknown {
                 code: HostCode::ServiceUnknown,

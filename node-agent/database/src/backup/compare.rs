@@ -1,6 +1,9 @@
 //! What a database is and holds, as an engine read it, compared with what a restored copy is and holds.
 
-use lockkeeper_core::inventory::{Fingerprinter, Inventory};
+use lockkeeper_core::{
+    inventory::{Fingerprinter, Inventory},
+    wording::count,
+};
 use std::collections::BTreeMap;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -87,8 +90,8 @@ impl Rows {
     pub fn told(&self) -> String {
         let counts =
             self.0.iter().filter_map(|(_, value)| value.split_once(" rows, ")?.0.parse::<u64>().ok());
-        let (tables, rows) = counts.fold((0, 0), |(tables, rows), count| (tables + 1, rows + count));
-        format!("{tables} tables, {rows} rows")
+        let (tables, rows) = counts.fold((0, 0), |(tables, rows), more| (tables + 1, rows + more));
+        format!("{}, {}", count(tables, "table"), count(rows, "row"))
     }
 }
 

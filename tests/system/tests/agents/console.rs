@@ -59,6 +59,7 @@ fn people_follow_a_rollout_and_decide_in_a_browser() -> Result<()> {
     let scenario = json!({
         "plan": file, "links": links, "agents": agents, "leader": leader, "led": led, "shots": shots()?,
         "typed": TYPED, "name": NAME, "holds": holds, "went_on": went_on, "mail": receivers[0], "chat": receivers[1],
+        "program": site.group.binary, "context": site.group.context(),
     });
     let words = [
         path(&browser()?)?.to_owned(),

@@ -12,7 +12,7 @@ use crate::{
         loss::UNCOUNTED,
         rejection::Rejection,
         rollback::{Method, RollbackRecord, approval_subject, candidate},
-        state::{GrantState, Rollout, State, StepPhase, Stop},
+        state::{Course, Decision, GrantState, Rollout, State, StepPhase, Stop},
         stored::v1::text,
     },
 };
@@ -25,7 +25,7 @@ pub(super) fn rollback(
     accept_loss: bool,
     accepted: &AcceptedLosses,
 ) -> Result<(), Rejection> {
-    at.decider(Right::Operate, reason)?;
+    let by = at.decider(Right::Operate, reason)?;
     // A refusal half-way must leave nothing changed.
     let mut next = state.clone();
     if next.rollout.as_ref().is_none_or(|active| active.id != id) {
@@ -47,10 +47,18 @@ pub(super) fn rollback(
                 record.accepted.entry(database.clone()).or_insert_with(|| loss.clone()).add(loss);
             }
             restore::begin(&mut next, at, reason, accept_loss.then_some(UNCOUNTED))?;
+            if at.typed && !accepted.is_empty() {
+                let (reason, accepted) = (reason.to_owned(), accepted.clone());
+                active(&mut next)?.note(at, None, EventKind::LossAccepted { by, reason, accepted });
+            }
         }
         Method::Abort | Method::SwitchBack => {
             if rollout.way() == Direction::Forward {
                 control::abort(&mut next, at, reason)?;
+            } else if at.typed && rollout.leaves_upgraded() {
+                // This goes further than the earlier abort, so it is a decision of its own.
+                rollout.note(at, None, EventKind::Aborted { by: by.clone(), reason: reason.to_owned() });
+                rollout.course = Course::Undo(Decision { by, reason: reason.to_owned(), since: at.time });
             }
             undo_all(active(&mut next)?, at);
         }

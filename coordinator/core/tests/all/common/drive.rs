@@ -308,6 +308,21 @@ impl Group {
         }
     }
 
+    /// Goes on until an agent is handed a step of this kind; answers the assignment, not begun.
+    pub fn until(&mut self, kind: ActionKind) -> Assignment {
+        for _ in 0..200 {
+            self.lead();
+            let all = self.assignments();
+            if let Some(found) = all.iter().find(|a| a.step.action.kind() == kind) {
+                return found.clone();
+            }
+            for assignment in all {
+                self.finish(&assignment);
+            }
+        }
+        panic!("{kind} is never handed out");
+    }
+
     pub fn assignments(&self) -> Vec<Assignment> {
         self.up.iter().flat_map(|m| assignments_for(&self.state, m)).collect()
     }

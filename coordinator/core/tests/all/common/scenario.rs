@@ -70,19 +70,8 @@ impl Scenario {
         matches!(self.rollout().status(), Status::Halted { .. })
     }
 
-    /// Goes on until an agent is handed a step of this kind; answers the assignment, not begun.
     pub fn until(&mut self, kind: ActionKind) -> Assignment {
-        for _ in 0..200 {
-            self.group.lead();
-            let all = self.group.assignments();
-            if let Some(found) = all.iter().find(|a| a.step.action.kind() == kind) {
-                return found.clone();
-            }
-            for assignment in all {
-                self.group.finish(&assignment);
-            }
-        }
-        panic!("{kind} is never handed out");
+        self.group.until(kind)
     }
 
     /// The migrating node is lost at a step of this kind; it is locked out, and the database reads

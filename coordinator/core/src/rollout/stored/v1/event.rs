@@ -4,8 +4,8 @@ use super::sentences::{joined, sentences};
 use crate::{
     cluster::ClientAddress,
     ids::{BalancerName, DatabaseName, Generation, MemberName, PlanHash, StepId, Token},
-    plan::{ActionKind, ChangeKey, SharedTarget, Target},
-    rollout::{loss::UNCOUNTED, replication::FactKind},
+    plan::{ActionKind, ChangeKey, SharedTarget, Step, Target},
+    rollout::{keeping::AcceptedLosses, loss::UNCOUNTED, replication::FactKind},
     version::Version,
 };
 
@@ -46,6 +46,8 @@ sentences! {
             = "{}", format!("cancelled by {by}: {reason}").trim_end_matches(": ");
         RestoreOrdered { by: String, reason: String, accept_loss: Option<u64> }
             = "restore by {by}: {reason}{}", given_up(*accept_loss);
+        LossAccepted { by: String, reason: String, accepted: AcceptedLosses }
+            = "{by} accepted a loss in {}: {reason}", joined(accepted.keys(), ", ");
         TakenOver { database: DatabaseName, by: String, to: Option<MemberName>, restore_first: bool, reason: String }
             = "{database} is taken over by {by}{}{}: {reason}",
               to.as_ref().map(|member| format!(" for {member}")).unwrap_or_default(),
@@ -103,6 +105,38 @@ impl EventKind {
             Self::Text(text) => Some(text.strip_prefix("blocked: ")?.split_once(": ")?.0),
             _ => None,
         }
+    }
+
+    /// Who accepted the loss of how many rows, and why, in either stored form.
+    pub fn accepted_rows(&self) -> Option<(&str, &str, u64)> {
+        match self {
+            Self::RestoreOrdered { by, reason, accept_loss } => Some((by, reason, (*accept_loss)?)),
+            Self::Text(text) => {
+                let (by, rest) = text.strip_prefix("restore by ")?.split_once(": ")?;
+                let (count, _) = rest.rsplit_once(", ")?.1.split_once(' ')?;
+                let rows = count.parse().unwrap_or(UNCOUNTED);
+                Some((by, rest.strip_suffix(&given_up(Some(rows)))?, rows))
+            }
+            _ => None,
+        }
+    }
+
+    /// The member to which an event of `step` has assigned it, in either stored form.
+    pub fn assignee(&self, step: &Step) -> Option<&str> {
+        match self {
+            Self::Assigned { member, .. } => Some(member.as_str()),
+            Self::Text(text) => {
+                let handed = format!("{} {} handed to ", step.action.kind(), step.target);
+                Some(text.strip_prefix(&handed)?.split_once(',')?.0)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it records that `step` is done, in either stored form.
+    pub fn is_done(&self, step: &Step) -> bool {
+        let done = Self::Done { kind: step.action.kind(), target: step.target.clone() };
+        *self == done || matches!(self, Self::Text(text) if *text == done.sentence())
     }
 }
 
