@@ -10,10 +10,11 @@ use async_trait::async_trait;
 use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::{BalancerName, Digest, MemberName},
+    observe::Usage,
     plan::{SharedTarget, Step, Target},
     preflight::drift,
     profile::{Profile, ProfileCatalog},
-    rollout::{State, StepPhase, after_completion, health, responses},
+    rollout::{State, StepPhase, after_completion, health, responses, usage},
     time::{BootTime, LogTime, Millis},
 };
 use lockkeeper_proto::port::{Group, HostReport, Observer, View};
@@ -104,6 +105,7 @@ pub async fn keep(
     let clock = observer.clock.clone();
     // The last whole look: on what occasion, when, and what was seen.
     let mut whole: Option<((u64, usize), BootTime, HostFacts)> = None;
+    let mut used = Usage::default();
     loop {
         let view = follow.borrow_and_update().clone();
         let version = config_version(&view.state);
@@ -142,6 +144,13 @@ pub async fn keep(
         } else {
             observer.observe(&FactsQuery { responses, ..FactsQuery::default() }).await.responses
         };
+        let open = used.settle(usage::query(&view.state, &me, LogTime(clock.wall_ms())));
+        let (is_due, often) =
+            (usage::is_due(&view.state), often || (view.state.rollout.is_some() && !open.is_empty()));
+        if !open.is_empty() {
+            used.add(observer.observe(&FactsQuery { usage: open, ..FactsQuery::default() }).await.usage);
+        }
+        facts.usage = used.clone();
         whole = Some((seen, at, facts.clone()));
         // The leader decides by these counts whether a completed upgrade goes back.
         let often = often
@@ -154,9 +163,14 @@ pub async fn keep(
             () => LOOK_EVERY,
         };
         sights.send_replace(Some(TimedObservation { facts, at: began, as_of_ms: clock.wall_ms() }));
+        let is_news = |now: &View| {
+            occasion(now, &me) != seen
+                || health::round(&now.state, &me) != round
+                || usage::is_due(&now.state) != is_due
+        };
         tokio::select! {
             () = clock.sleep(pause) => {}
-            changed = follow.wait_for(|now| occasion(now, &me) != seen || health::round(&now.state, &me) != round) => if changed.is_err() { return },
+            changed = follow.wait_for(|now| is_news(now)) => if changed.is_err() { return },
             () = sights.closed() => return,
         }
     }

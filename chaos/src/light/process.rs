@@ -263,6 +263,7 @@ impl Inside {
             last_look: None,
             wall: None,
             responses: [].into(),
+            usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
             after_completion: None,
             balancer_lost: false,

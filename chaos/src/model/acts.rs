@@ -93,6 +93,7 @@ impl Node {
             last_look: None,
             wall: None,
             responses: [].into(),
+            usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
             after_completion: None,
             balancer_lost: false,

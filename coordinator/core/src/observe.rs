@@ -13,6 +13,7 @@ mod responses;
 mod rollback;
 mod servers;
 mod shared;
+mod usage;
 
 pub use crate::step::account::{AccountQuery, SeenAccount};
 pub use drift::{Drift, DriftQuery, SiteChange};
@@ -26,6 +27,7 @@ pub use responses::{Responses, ResponsesQuery};
 pub use rollback::{RollbackFacts, RollbackQuery, WrittenRows};
 pub use servers::{LockoutFacts, ServerFacts};
 pub use shared::DirectoryFacts;
+pub use usage::{PagesQuery, Usage, UsageQuery, WriteActivity, WritesQuery};
 
 use crate::step::{ActionKind, HostCondition};
 use crate::{
@@ -52,6 +54,9 @@ pub struct FactsQuery {
     /// What to count at balancers. An agent asks only itself for that.
     #[serde(skip)]
     pub responses: BTreeMap<String, ResponsesQuery>,
+    /// The same for pages and writes.
+    #[serde(skip)]
+    pub usage: UsageQuery,
     /// What may have changed since the set-up. With `machine` it is checked now; otherwise the last result is told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift: Option<Box<DriftQuery>>,
@@ -190,6 +195,9 @@ pub struct HostFacts {
     /// What could be counted of `responses`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: BTreeMap<String, Responses>,
+    /// The answer to `usage`.
+    #[serde(default, skip_serializing_if = "Usage::is_empty")]
+    pub usage: Usage,
     /// The answer to `drift`, once there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift: Option<Drift>,

@@ -81,6 +81,9 @@ pub struct Sighting {
     /// The responses that it has counted at balancers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: crate::rollout::responses::Counts,
+    /// What it has seen of pages and writes.
+    #[serde(default, skip_serializing_if = "crate::observe::Usage::is_empty")]
+    pub usage: crate::observe::Usage,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<CopyView>,
 }
@@ -192,7 +195,7 @@ pub struct RolloutView {
     /// Why `on_failure` leaves the present halt to an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_automatic_rollback: Option<String>,
-    /// What users have got from the new release, while that is counted.
+    /// What users have got since the upgrade or the rollback, while that is counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub responses: Option<crate::rollout::responses::Analysis>,
     /// Once it has ended or halted: the cause, what became of the data, and whether users are served.
@@ -210,6 +213,9 @@ pub struct RolloutView {
     /// When that ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_outage_ended: Option<u64>,
+    /// Begin and end of the outages between those two, of rollbacks that were given up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_outages: Vec<(u64, u64)>,
     /// How long the plan lets clients wait, if it holds requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_wait: Option<crate::plan::ClientWait>,
@@ -311,8 +317,12 @@ pub fn status(
     let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
     let rollout = shown.map(|r| {
         let mut view = rollout_view(r);
-        view.responses =
-            crate::rollout::responses::analyse(r, &facts.responses, crate::time::LogTime(stamp.as_of));
+        view.responses = crate::rollout::responses::analyse(
+            r,
+            &facts.responses,
+            &facts.usage,
+            crate::time::LogTime(stamp.as_of),
+        );
         if state.rollout.is_some() {
             view.why = why(state, facts);
         }
@@ -374,7 +384,8 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let completed = rollout.rollback.as_ref().and_then(|r| r.ended_before).filter(|_| restores && !served);
     let twice = restores && (served || completed.is_some());
     let second = |s: &&StepView| twice && s.undo;
-    RolloutView {
+    let mut view = RolloutView {
+        other_outages: Vec::new(),
         goes_back: rollout.way() != crate::plan::Direction::Forward,
         turned_back: TurnView::of(rollout),
         second_outage_began: steps
@@ -436,7 +447,14 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         why: Vec::new(),
         forecast: open.map(|s| s.estimate.0).sum(),
         steps,
+    };
+    if let [(_, first_ended), between @ .., (began, ended)] = &crate::rollout::outage::repeated(rollout)[..] {
+        view.outage_ended = first_ended.map(|time| time.0);
+        view.other_outages =
+            between.iter().filter_map(|(began, ended)| Some((began.0, (*ended)?.0))).collect();
+        (view.second_outage_began, view.second_outage_ended) = (Some(began.0), ended.map(|time| time.0));
     }
+    view
 }
 
 fn count(n: usize) -> u32 {

@@ -6,6 +6,7 @@
 mod acts;
 mod agent_file;
 mod database;
+pub mod entrance;
 mod guesses;
 pub mod haproxy;
 mod hold_target;

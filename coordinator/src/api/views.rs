@@ -74,6 +74,7 @@ impl Api {
             last_look: None,
             wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
             responses: crate::peers::sight::responses(state, sightings),
+            usage: lockkeeper_core::view::service::usage(sightings),
             rollback_look: None,
             after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, sightings),

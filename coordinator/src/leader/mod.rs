@@ -160,6 +160,7 @@ impl Leader {
             last_look: None,
             wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
             responses: crate::peers::sight::responses(state, &seen),
+            usage: lockkeeper_core::view::service::usage(&seen),
             rollback_look: None,
             after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, &seen),

@@ -8,7 +8,7 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::MemberName,
-    observe::{Drift, Health, HostFacts},
+    observe::{Drift, Health, HostFacts, Usage},
     rollout::{
         MemberSight, State, automatic::UNATTENDED_FEATURE, health::OBSERVED_FEATURE, responses::Counts,
     },
@@ -55,6 +55,7 @@ pub struct PeerSightings {
     pub health: Option<Health>,
     pub drift: Option<Drift>,
     pub responses: Counts,
+    pub usage: Usage,
     /// When they were observed, on this node's boot clock.
     pub facts_at: BootTime,
     /// Its wall clock minus ours, in milliseconds.
@@ -174,7 +175,7 @@ impl Sightings {
             seen.facts_digest.clone_from(&beat.facts_digest);
             let facts: HostFacts = serde_json::from_slice(beat.facts_json.as_bytes()).unwrap_or_default();
             (seen.health, seen.drift) = (facts.health, facts.drift);
-            seen.responses = facts.responses;
+            (seen.responses, seen.usage) = (facts.responses, facts.usage);
             if seen.health.as_ref().is_some_and(|health| !health.round.is_empty()) {
                 self.health_reported.notify_one();
             }
@@ -297,6 +298,7 @@ impl PeerSightings {
             drift: self.drift.clone().map(|drift| drift.aged(now.since(self.facts_at))),
             isolation_proven: self.isolation_proven,
             responses: self.responses.clone(),
+            usage: self.usage.clone(),
             copies: Vec::new(),
         }
     }
@@ -336,6 +338,7 @@ mod tests {
             drift: None,
             health: None,
             responses: Counts::new(),
+            usage: Usage::default(),
             silent_ms: Some(500),
             app_version: Some("26.5.0".into()),
             isolated: true,

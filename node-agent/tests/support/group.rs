@@ -138,6 +138,7 @@ impl Log {
             last_look: None,
             wall: None,
             responses: [].into(),
+            usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
             after_completion: None,
             balancer_lost: false,

@@ -1,6 +1,7 @@
-"""Good upgrades of Miniflux behind HAProxy, under uneven traffic of which 2 % fail all the time. None may be rolled back or halted."""
+"""Good upgrades of Miniflux behind HAProxy, which starts slowly, under uneven traffic of which 2 % fail. None may be rolled back or halted."""
 
 import http.client
+import itertools
 import json
 from collections import Counter
 from collections.abc import Iterator
@@ -18,6 +19,9 @@ ERRORS = 0.02
 REFUSAL = "alter table categories add check (title not like 'refused%')"
 # How often a spell comes, its shortest and longest time in seconds, its requests a second, and the crawler's share of them.
 SPELLS = {"quiet": (3, 2, 10, 0.3, 0), "usual": (4, 2, 8, 5, 0.03), "burst": (2, 1, 3, 40, 0.03), "crawler": (1, 1, 5, 15, 0.7)}
+# The share of writes among the good requests, for one upgrade after another.
+WRITES = [0.5, 0.05, 0.02, 0.005]
+SLOW_START = "[Service]\nExecStartPre=/bin/sleep 8\n"
 
 
 class Uneven(Course):
@@ -27,25 +31,29 @@ class Uneven(Course):
         super().__init__(product)
         self.seed, self.upgrades = seed, upgrades
 
-    def schedule(self, random: Random) -> Iterator[tuple[float, Kind]]:
+    def schedule(self, random: Random, writes: float) -> Iterator[tuple[float, Kind]]:
         def refused(connection: http.client.HTTPConnection, name: str) -> str:
             return self.users.send(connection, f"refused {name}")
 
         error, missing = Kind(refused, "500"), traffic.page("/icon/missing.png", "404")
-        good = [traffic.write(self.users), traffic.page(self.product.PAGE)]
+        write, read = traffic.write(self.users), traffic.page(self.product.PAGE)
         while True:
             _, shortest, longest, rate, crawled = random.choices(list(SPELLS.values()), [spell[0] for spell in SPELLS.values()])[0]
             left = random.uniform(shortest, longest)
             while left > 0:
                 gap = random.expovariate(rate)
                 left -= gap
-                yield gap, error if random.random() < ERRORS else missing if random.random() < crawled else random.choice(good)
+                good = write if random.random() < writes else read
+                yield gap, error if random.random() < ERRORS else missing if random.random() < crawled else good
 
     def roll_out(self, _names: list[str]) -> None:
         product, verdicts, statuses, counted = self.product, Counter[str](), Counter[str](), Counter[str]()
         self.site.sql(REFUSAL)
-        for number in range(1, self.upgrades + 1):
-            with Traffic(product.balancer.address, self.schedule(Random(f"{self.seed}/{number}"))) as sent:
+        for member in product.members:
+            member.write(f"/etc/systemd/system/{product.UNIT}.service.d/slow.conf", SLOW_START)
+            member.run("systemctl daemon-reload")
+        for number, writes in zip(range(1, self.upgrades + 1), itertools.cycle(WRITES)):
+            with Traffic(product.balancer.address, self.schedule(Random(f"{self.seed}/{number}"), writes)) as sent:
                 # In a quiet spell the outage may hold no request, which `upgrade` demands.
                 _, rollout = self.upgrade_to(product.NEW, "completed")
                 assert not rollout["halts"], rollout["halts"]

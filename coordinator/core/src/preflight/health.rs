@@ -6,9 +6,15 @@ use crate::{
     ids::MemberName,
     observe::HealthState,
     plan::{Action, Plan},
-    rollout::{State, Word, responses::risen_since},
+    rollout::{
+        State, Word,
+        responses::{remedy, risen_since},
+    },
     time::LogTime,
-    view::{Sighting, service::reported},
+    view::{
+        Sighting,
+        service::{reported, usage},
+    },
 };
 use std::collections::BTreeMap;
 
@@ -28,21 +34,19 @@ pub(super) fn failing(sightings: &BTreeMap<MemberName, Sighting>) -> Vec<Finding
     failing.collect()
 }
 
-/// A clear rise of server errors since the last upgrade.
+/// A clear rise of server errors since the last upgrade or rollback.
 pub(super) fn errors(
     state: &State,
     sightings: &BTreeMap<MemberName, Sighting>,
     now: LogTime,
 ) -> Option<Finding> {
-    let (rollout, analysis) = risen_since(state, &reported(sightings), now)?;
-    let remedy =
-        "read the application's log; to return to the previous release: lockkeeper rollback --reason TEXT";
+    let (rollout, analysis) = risen_since(state, &reported(sightings), &usage(sightings), now)?;
     Some(Finding::new(
         format!("rollout {}", rollout.id),
         FindingVerdict::Warning,
         analysis.word(),
         analysis.text(),
-        remedy,
+        remedy(rollout),
     ))
 }
 

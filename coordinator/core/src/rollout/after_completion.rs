@@ -172,7 +172,7 @@ impl Watch {
                 "after its completion {seen} responses of all members were 5xx or missing, and {before} before the upgrade"
             )));
         }
-        if responses::risen_since(state, &facts.responses, wall).is_none() {
+        if responses::risen_since(state, &facts.responses, &facts.usage, wall).is_none() {
             (self.risen, self.is_refuted) = (None, false);
             return None;
         }

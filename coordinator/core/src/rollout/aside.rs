@@ -30,6 +30,12 @@ impl Rollout {
         self.automatic.set_aside.keys().filter(|member| self.set_aside_at(member).is_some())
     }
 
+    /// Whether a member that is set aside has been drained and stopped. A halt may come first.
+    pub fn is_taken_out(&self, member: &MemberName) -> bool {
+        let mut own = self.plan.steps.iter().filter(|step| takes_out(step) && about(step) == Some(member));
+        own.all(|step| self.is_settled(step.id))
+    }
+
     /// The failed step that keeps this one from being taken. No other step waits for either. A first start stays as it is too,
     /// because its restart would need the missing member.
     pub(super) fn passed_over_for(&self, step: &Step) -> Option<StepId> {

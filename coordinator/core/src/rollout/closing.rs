@@ -1,4 +1,6 @@
 //! The words with which the terminal, notices and the console end: the cause, what became of the data, and whether users are served.
+//!
+//! Each claim rests on an observation. Nothing compares all rows across a migration, so an upgrade does not claim to have lost none.
 
 use super::{
     automatic::{self, PolicyStage},
@@ -10,8 +12,10 @@ use super::{
     other_writes::OtherWrites,
     responses::{Analysis, ErrorRate},
     state::{Rollout, Status, StepPhase},
+    stored::v1::text::NO_PLACE_FOR_WRITES,
 };
 use crate::{
+    carry::NO_PLACE,
     ids::{DatabaseName, MemberName},
     plan::{ActionKind, Step, StepValue},
     wording,
@@ -40,6 +44,9 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
         (Status::Halted { cause: failure, .. }, _) => {
             let what = if rollout.way() == crate::plan::Direction::Forward { "rollout" } else { "rollback" };
             let declined = match automatic::stage(rollout) {
+                Some(PolicyStage::Declined(reason)) if matches!(failure, HaltCause::BackInService { .. }) => {
+                    format!(" No rollback: {}.", obstacle(rollout, &reason))
+                }
                 Some(PolicyStage::Declined(reason)) => {
                     format!(" No automatic rollback: {}.", public(&reason))
                 }
@@ -49,18 +56,31 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
         }
         (Status::Running | Status::Paused(_) | Status::Aborting | Status::Restoring, _) => return None,
     };
-    let doubt =
-        responses.filter(|found| found.error_rate >= ErrorRate::Doubtful && rollout.halted().is_none());
+    let responses = responses.filter(|_| rollout.halted().is_none());
+    let detail = responses.and_then(|found| match found.error_rate {
+        ErrorRate::Doubtful | ErrorRate::Risen => Some(found.text()),
+        ErrorRate::Unknown if users == Users::Served => {
+            Some("there were too few requests to compare their answers".to_owned())
+        }
+        ErrorRate::Unknown | ErrorRate::Steady => None,
+    });
     let users = match users {
         Users::Served => "Users are served",
         Users::Failing => "Users get ERRORS",
         Users::NotServed => "Users are NOT served",
         Users::Unknown => "Whether users are served is unknown",
     };
-    let users = doubt.map_or(format!("{users}."), |found| format!("{users}; {}.", found.text()));
-    let aside = rollout.set_aside().map(|member| format!("{member} is out of service."));
+    let users = detail.map_or(format!("{users}."), |detail| format!("{users}; {detail}."));
+    let aside = rollout.set_aside().map(|member| {
+        let state = if rollout.is_taken_out(member) {
+            "is out of service"
+        } else {
+            "has failed, and is not stopped yet"
+        };
+        format!("{member} {state}.")
+    });
     let excluded =
-        rollout.excluded_unasked().map(|member| format!("{member} does not answer, and was excluded."));
+        rollout.excluded_unasked().map(|member| format!("{member} did not answer, and was excluded."));
     let data = [data(rollout)].into_iter().chain(super::files::not_restored(rollout));
     Some(
         Vec::from_iter([result].into_iter().chain(aside).chain(excluded).chain(data).chain([users]))
@@ -86,6 +106,15 @@ pub fn how_to_readmit(rollout: &Rollout, member: &MemberName) -> String {
         "when {member} is repaired and no rollout is active: lockkeeper include {member} --reason R; {by_hand}\
          lockkeeper plan --to {version} --adopt -o {member}.plan; lockkeeper apply {member}.plan"
     )
+}
+
+/// Why a rollback has put the new release back in service. The stored `reason` lacks the tables, which the restore has named.
+pub(super) fn obstacle(rollout: &Rollout, reason: &str) -> String {
+    let refusal = rollout.incidents.failed_attempts.iter().rfind(|failed| failed.code == NO_PLACE);
+    match refusal.filter(|_| reason == NO_PLACE_FOR_WRITES) {
+        Some(refusal) => format!("{reason} ({})", public(&refusal.text).replace(char::is_control, "?")),
+        None => reason.to_owned(),
+    }
 }
 
 /// The first line of a text, without any program's output. A long one loses its middle, because the cause follows the command.
@@ -126,14 +155,12 @@ fn data(rollout: &Rollout) -> String {
     };
     let is_untouched = |grant: &super::state::Grant| grant.verdict == Some(Verdict::Untouched);
     let text = match rollout.way() {
-        _ if rollout.no_return().is_none() => "No database was migrated, and no row was lost.",
+        _ if rollout.no_return().is_none() => "No database was migrated.",
         crate::plan::Direction::Restore if all_done(&plan.restore, ActionKind::RestoreDatabase) => {
             return restored(rollout);
         }
         crate::plan::Direction::Restore => "The backup is not restored yet.",
-        _ if all_done(&plan.steps, ActionKind::UpgradeDatabase) => {
-            "The database is migrated, and no row was lost."
-        }
+        _ if all_done(&plan.steps, ActionKind::UpgradeDatabase) => "The database is migrated.",
         _ if rollout.grants.values().all(is_untouched) => "The database was not modified.",
         _ => "The database may be partly migrated; its backup is verified.",
     };

@@ -1,15 +1,17 @@
-//! What a member's steps are told, so that it gets users and starts its workers only with working pages.
+//! What steps are told, so that a member gets users and starts its workers only with working pages.
 
 use super::{
     automatic::RECOVERY_FEATURE,
     excluded::about,
     state::{Rollout, State},
+    usage::USAGE_FEATURE,
 };
 use crate::{
-    ids::MemberName,
+    ids::{BalancerName, MemberName},
+    observe::PagesQuery,
     plan::{
         Action, ActionKind, Direction, Step,
-        action::Probe,
+        action::{BalancerServer, Probe},
         trial::{PageStatus, StartState},
     },
 };
@@ -17,6 +19,9 @@ use serde::{Deserialize, Serialize};
 
 /// Input of staging: a [`PageSurvey`] of the running release, as JSON.
 pub const SURVEY_PAGES: &str = "pages.survey";
+
+/// Input of a balancer's first drain: the paths to ask the balancer for, as a JSON list.
+pub const SURVEY_FRONT: &str = "pages.survey-front";
 
 /// Input of a health check: the pages that worked before, as a JSON list of [`PageStatus`].
 pub const PASS_PAGES: &str = "pages.pass";
@@ -41,6 +46,11 @@ pub fn pages_key(member: &MemberName) -> String {
     format!("pages.{member}")
 }
 
+/// The output of a balancer's first drain: a [`PagesQuery`] with what users got from it, as JSON.
+pub fn front_key(balancer: &BalancerName) -> String {
+    format!("pages.front/{balancer}")
+}
+
 pub(super) fn input(state: &State, rollout: &Rollout, step: &Step) -> Option<(String, String)> {
     let plan = &rollout.plan;
     let applies = state.floor() >= RECOVERY_FEATURE
@@ -50,6 +60,9 @@ pub(super) fn input(state: &State, rollout: &Rollout, step: &Step) -> Option<(St
     let (name, json) = match &step.action {
         Action::StageRelease(_) => (SURVEY_PAGES, serde_json::to_string(&survey(state, rollout, member)?)),
         Action::Prove(_) if rollout.start_before(step).is_some() => (PASS_PAGES, pages(rollout, member)?),
+        Action::Drain(at) if state.floor() >= USAGE_FEATURE => {
+            (SURVEY_FRONT, serde_json::to_string(&front_paths(rollout, step, at)?))
+        }
         Action::StartService(_) => (FIRST_UNITS, serde_json::to_string(first_units(rollout, step)?)),
         Action::StopService(_) => (NOTES_BOOT, Ok(String::new())),
         _ => return None,
@@ -57,12 +70,37 @@ pub(super) fn input(state: &State, rollout: &Rollout, step: &Step) -> Option<(St
     Some((name.to_owned(), json.ok()?))
 }
 
-fn survey(state: &State, rollout: &Rollout, member: &MemberName) -> Option<PageSurvey> {
-    let probes = rollout.plan.undo.iter().find_map(|step| match &step.action {
+/// The health check of the old release.
+fn old_probes(rollout: &Rollout, member: &MemberName) -> Option<Vec<Probe>> {
+    rollout.plan.undo.iter().find_map(|step| match &step.action {
         Action::Prove(check) if about(step) == Some(member) => Some(check.probes.clone()),
         _ => None,
-    })?;
+    })
+}
+
+fn survey(state: &State, rollout: &Rollout, member: &MemberName) -> Option<PageSurvey> {
+    let probes = old_probes(rollout, member)?;
     Some(PageSurvey { paths: state.config.as_ref()?.spec.trial.page_paths(&probes), probes })
+}
+
+/// The pages that the old release had on this member.
+pub(super) fn own_pages(rollout: &Rollout, member: &MemberName) -> Option<PagesQuery> {
+    let pages = serde_json::from_str(rollout.outputs.get(&pages_key(member))?).ok()?;
+    Some(PagesQuery { probes: old_probes(rollout, member)?, pages, only_assets: false })
+}
+
+/// The pages that name scripts or style sheets of the site, while the old release still serves them.
+fn front_paths(rollout: &Rollout, drain: &Step, at: &BalancerServer) -> Option<Vec<String>> {
+    let is_here =
+        |step: &&Step| matches!(&step.action, Action::Drain(other) if other.balancer == at.balancer);
+    rollout.plan.steps.iter().find(is_here).filter(|first| first.id == drain.id)?;
+    if rollout.outputs.contains_key(&super::responses::before_key(at)) {
+        return None;
+    }
+    let has_assets =
+        |page: &PageStatus| page.old_detail.as_ref().is_some_and(|old| old.loaded > 0 || old.missing > 0);
+    let pages = own_pages(rollout, &at.member)?.pages.into_iter().filter(has_assets);
+    Some(Vec::from_iter(pages.map(|page| page.path))).filter(|paths| !paths.is_empty())
 }
 
 /// As the member itself answered them, or else as the host of the trial did.

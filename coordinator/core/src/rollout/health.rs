@@ -5,12 +5,12 @@
 
 use super::{
     excluded::about,
-    state::{Rollout, State, Status, StepPhase},
+    state::{Rollout, State, StepPhase, Stop},
 };
 use crate::{
     ids::{Attempt, MemberName, StepId},
     observe::{ExpectedService, HealthQuery},
-    plan::{Action, ActionKind, Step, StepValue, Target, ready_of, service_of},
+    plan::{Action, ActionKind, Direction, Step, StepValue, Target, ready_of, service_of},
     profile::Profile,
     time::{LogTime, Millis},
     version::Version,
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 /// From this feature on agents report health, and `apply` lets evidence of failure outweigh an earlier success.
 pub const OBSERVED_FEATURE: u32 = 8;
 
-/// For how long after an upgrade a failing member raises a notice, unless `policy.watch` says otherwise.
+/// For how long after an upgrade or a rollback a failing member raises a notice, unless `policy.watch` says otherwise.
 const WATCH: Millis = Millis::from_secs(24 * 3600);
 
 /// The output that tells a start that it is repeated, so that an application which runs is the one that it started.
@@ -108,6 +108,15 @@ impl Rollout {
         serving
     }
 
+    /// False for a rollback that has had no member to start or to admit, and so cannot be the cause of anything.
+    pub(super) fn has_touched_members(&self) -> bool {
+        let brings_back = |step: &Step| {
+            matches!(step.action.kind(), ActionKind::StartService | ActionKind::Admit)
+                && self.is_done(step.id)
+        };
+        self.way() == Direction::Forward || self.way_steps().iter().any(brings_back)
+    }
+
     /// Whether a member is being started, and its health check has no result yet.
     pub(super) fn is_starting(&self) -> bool {
         let is_open = |step: &Step| {
@@ -192,7 +201,7 @@ pub fn query(
     })
 }
 
-/// The rollout that completed so recently that a failing member is news about it.
+/// The rollout that was completed or rolled back so recently that a failing member is news about it.
 pub fn watched(state: &State, now: LogTime) -> Option<&Rollout> {
     let last = state
         .history
@@ -200,5 +209,6 @@ pub fn watched(state: &State, now: LogTime) -> Option<&Rollout> {
         .rfind(|rollout| !rollout.plan.is_clean_up())
         .filter(|_| state.rollout.is_none())?;
     let watch = state.config.as_ref()?.spec.policy.watch.unwrap_or(WATCH);
-    matches!(last.status(), Status::Completed { at } if now.0.saturating_sub(at.0) < watch.0).then_some(last)
+    let is_recent = matches!(last.stop, Some(Stop::Ended { at }) if now.0.saturating_sub(at.0) < watch.0);
+    (is_recent && last.has_touched_members()).then_some(last)
 }

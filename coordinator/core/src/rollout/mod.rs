@@ -42,7 +42,7 @@ pub mod notices;
 pub mod notify_test;
 pub mod old_processes;
 pub mod other_writes;
-mod outage;
+pub(crate) mod outage;
 mod outlook;
 pub mod people;
 #[cfg(feature = "plant")]
@@ -62,6 +62,7 @@ mod strayed;
 pub mod trace;
 mod trials;
 pub mod trust;
+pub mod usage;
 pub mod why;
 pub mod word;
 

@@ -64,6 +64,9 @@ pub struct Facts {
     /// The responses that balancers have counted since admissions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: super::responses::Counts,
+    /// What agents have seen of pages and writes since then.
+    #[serde(default, skip_serializing_if = "crate::observe::Usage::is_empty")]
+    pub usage: crate::observe::Usage,
     /// Whether an agent reports that a balancer no longer obeys, so that a drained member may get requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub balancer_lost: bool,
@@ -133,7 +136,7 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     }
     let is_checked = || {
         !(rechecks && health::unconfirmed(rollout, facts).is_some())
-            && super::responses::watching(rollout, facts).is_none()
+            && super::responses::watching(state, rollout, facts).is_none()
     };
     if rollout.goes_on() && may_finish(rollout).is_ok() && is_checked() {
         let halt = super::reinstate::halt(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause });

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     cluster::{Mail, NoticeKind, NoticeRoute, Notify, Receiver},
     ids::{RolloutId, StepId},
+    plan::Direction,
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -136,7 +137,7 @@ pub(crate) fn errands(
         let users = users();
         let shown = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref));
         let closing = shown.and_then(|rollout| {
-            let responses = super::responses::analyse(rollout, &facts.responses, now);
+            let responses = super::responses::analyse(rollout, &facts.responses, &facts.usage, now);
             Some((rollout.id, super::closing::closing(rollout, users, responses.as_ref())?))
         });
         for notice in &mut notices {
@@ -292,7 +293,12 @@ fn done(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     (now.0.saturating_sub(at.0) < NEWS_MS).then(|| notice(rollout, NoticeKind::Done, word, &why))
 }
 
-/// Members that fail soon after an upgrade, each told once, to whoever wants to hear of halts.
+/// Begins the mark of a notice about the watch. What was told of the new release is news again about the old one.
+fn after(rollout: &Rollout) -> &'static str {
+    if rollout.way() == Direction::Forward { "after" } else { "rolled-back" }
+}
+
+/// Members that fail soon after an upgrade or a rollback, each told once, to whoever wants to hear of halts.
 fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     let Some(rollout) = super::health::watched(state, now) else { return Vec::new() };
     let failing = facts
@@ -301,30 +307,34 @@ fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         .flatten()
         .filter(|(_, health)| health.round.is_empty() && health.state.is_failure());
     let told = failing.map(|(member, health)| {
-        let text = format!("{member} fails its health check after the completed rollout: {}", health.text);
-        let wait = Wait::for_person(
-            Word::MemberFailed,
-            text,
-            [manual("lockkeeper doctor; to return to the previous release: lockkeeper rollback")],
-        );
+        let (ended, remedy) = if rollout.way() == Direction::Forward {
+            (
+                "the completed rollout",
+                "lockkeeper doctor; to return to the previous release: lockkeeper rollback",
+            )
+        } else {
+            ("the rollback", super::responses::remedy(rollout))
+        };
+        let text = format!("{member} fails its health check after {ended}: {}", health.text);
+        let wait = Wait::for_person(Word::MemberFailed, text, [manual(remedy)]);
         let why = Why::new(member.to_string(), LogTime(now.0.saturating_sub(health.age.0)), wait);
-        notice(rollout, NoticeKind::Halt, &format!("after-{member}"), &why)
+        notice(rollout, NoticeKind::Halt, &format!("{}-{member}", after(rollout)), &why)
     });
     told.collect()
 }
 
 fn errors_since(state: &State, facts: &Facts, now: LogTime) -> Option<Notice> {
-    let (rollout, analysis) = super::responses::risen_since(state, &facts.responses, now)?;
+    let (rollout, analysis) = super::responses::risen_since(state, &facts.responses, &facts.usage, now)?;
     let text = match &facts.after_completion {
         Some(Verdict::Pending | Verdict::RollBack(_)) => return None,
         Some(Verdict::Declined(reason)) => format!("{}; no automatic rollback: {reason}", analysis.text()),
         None => analysis.text(),
     };
-    let remedy = manual("read the application's log; to return to the previous release: lockkeeper rollback");
+    let remedy = manual(super::responses::remedy(rollout));
     let why =
         Why::new(format!("rollout {}", rollout.id), now, Wait::for_person(analysis.word(), text, [remedy]));
-    let mark = if analysis.word() == Word::ErrorsRose { "after-errors" } else { "after-refusals" };
-    Some(notice(rollout, NoticeKind::Halt, mark, &why))
+    let what = if analysis.word() == Word::ErrorsRose { "errors" } else { "refusals" };
+    Some(notice(rollout, NoticeKind::Halt, &format!("{}-{what}", after(rollout)), &why))
 }
 
 /// What the policy has done that leaves work for an operator, told at once.
@@ -345,8 +355,9 @@ fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
     let reinstated =
         rollout.automatic.reinstated.as_ref().filter(|_| is_returning).map(|(since, obstacle)| {
             let text = format!(
-                "{}; no rollback: {obstacle}. The new release is started again",
-                super::reinstate::cause(rollout)
+                "{}; no rollback: {}. The new release is started again",
+                super::reinstate::cause(rollout),
+                super::closing::obstacle(rollout, obstacle)
             );
             let wait = Wait::for_person(Word::BackInService, text, super::rules::remedy::rollback(rollout));
             notice(

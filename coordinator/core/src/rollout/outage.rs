@@ -1,6 +1,7 @@
-//! An outage that lasts much longer than planned. People are told of it whatever the policy, and whether or not a step has failed.
+//! When users are out, and whether that lasts much longer than planned. People are told of it whatever the policy, and whether or not a step has failed.
 
 use super::{
+    EventKind,
     advice::{Advice, Choice, manual, sentence},
     automatic::{needs_operator, outage_began},
     next::Facts,
@@ -14,18 +15,50 @@ use crate::{
     time::{LogTime, Millis, span},
 };
 
+/// Whether users are served once this step is done.
+fn lets_in(rollout: &Rollout, step: &Step) -> bool {
+    let stays_out = rollout
+        .temporary_changes
+        .get(&ChangeKey(step.target.to_string()))
+        .is_some_and(TemporaryChange::was_out);
+    // Without a balancer, users reach a member as soon as it runs.
+    let entry =
+        if rollout.plan.targets.balancers.is_empty() { ActionKind::StartService } else { ActionKind::Admit };
+    step.action.kind() == entry && !stays_out
+}
+
+/// Begin and end of each outage of a rollout that has put the new release back in service. That has repeated its admissions, so
+/// only the events still tell. Empty for any other rollout, and if the events are only text.
+pub(crate) fn repeated(rollout: &Rollout) -> Vec<(LogTime, Option<LogTime>)> {
+    let Some(began) = rollout.automatic.reinstated.as_ref().and_then(|_| outage_began(rollout)) else {
+        return Vec::new();
+    };
+    let (mut past, mut open) = (Vec::new(), Some(began));
+    for event in &rollout.events {
+        let Some(step) = event.step.and_then(|id| rollout.step(id)) else { continue };
+        match event.kind {
+            EventKind::Done { .. } if lets_in(rollout, step) => {
+                past.extend(open.take().map(|began| (began, Some(event.time))));
+            }
+            EventKind::Assigned { kind: ActionKind::Drain | ActionKind::StopService, .. }
+                if rollout.way_of(step.id) == Direction::Restore =>
+            {
+                open.get_or_insert(event.time);
+            }
+            _ => {}
+        }
+    }
+    past.extend(open.filter(|_| !past.is_empty()).map(|began| (began, None)));
+    past
+}
+
 /// Since when no member has served, and whether that is a rollback's own outage. None while one serves.
 fn users_out(rollout: &Rollout) -> Option<(LogTime, bool)> {
+    if let Some((began, ended)) = repeated(rollout).pop() {
+        return ended.is_none().then_some((began, true));
+    }
     let plan = &rollout.plan;
-    let stays_out = |step: &Step| {
-        rollout
-            .temporary_changes
-            .get(&ChangeKey(step.target.to_string()))
-            .is_some_and(TemporaryChange::was_out)
-    };
-    // Without a balancer, users reach a member as soon as it runs.
-    let entry = if plan.targets.balancers.is_empty() { ActionKind::StartService } else { ActionKind::Admit };
-    let lets_in = |step: &Step| step.action.kind() == entry && rollout.is_done(step.id) && !stays_out(step);
+    let lets_in = |step: &Step| rollout.is_done(step.id) && lets_in(rollout, step);
     let served = plan.steps.iter().chain(&plan.undo).any(lets_in);
     if !plan.strategy.stops_all_members() || plan.adopt.is_some() || rollout.way_steps().iter().any(lets_in) {
         return None;
@@ -67,7 +100,7 @@ pub(super) fn add_overdue(rollout: &Rollout, facts: &Facts, waits: &mut Vec<Why>
     let way = if forward { "upgrade" } else { "rollback" };
     let at =
         current.map(|why| format!(". The {way} is at {}: {}", why.subject, why.text)).unwrap_or_default();
-    let limit = rollout.plan.policy.longest_outage.filter(|limit| forward && lasted <= *limit);
+    let limit = rollout.plan.policy.longest_outage.filter(|limit| forward && !second && lasted <= *limit);
     let limit = limit.map(|limit| format!(". An outage of {limit} counts as a failure")).unwrap_or_default();
     let text = format!("users have been out for {}, {beyond}{at}{limit}", span(lasted.0));
 

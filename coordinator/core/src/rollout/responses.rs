@@ -1,5 +1,5 @@
-//! Assesses a new release by what users get: each admitted member's share of bad answers against the share before the
-//! upgrade.
+//! Assesses an upgrade or a rollback by what users get: each admitted member's share of bad answers against the share before the
+//! upgrade, and what [`usage`] adds. A bad result halts an upgrade. A rollback has nothing better to offer, so it only reports it.
 //!
 //! A drain records the responses so far, and an admission where counting begins. The balancer's executor then reports the
 //! counts with its signs of life. nginx counts only for the whole site, so there one count stands for all members.
@@ -10,14 +10,15 @@ use super::{
     health::watched,
     rules::Wait,
     state::{Rollout, State, StepPhase},
+    usage::{self, UsageFault},
     word::Word,
 };
 use crate::{
     ids::MemberName,
-    observe::{Responses, ResponsesQuery},
-    plan::{Action, ActionKind, Direction, SharedTarget, action::BalancerServer},
+    observe::{Responses, ResponsesQuery, Usage, WriteActivity},
+    plan::{Action, Direction, SharedTarget, Step, action::BalancerServer},
     spec::{BalancerKind, OnFailure},
-    time::{LogTime, Millis},
+    time::{LogTime, Millis, span},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,12 @@ const REFUSALS_LAST: Millis = Millis::from_secs(30);
 
 /// So does a member that has requests and answers none. Most balancers have given up on the first of them by then.
 const SILENCE_LASTS: Millis = Millis::from_secs(70);
+
+/// A rollout waits for a first write if so long a silence would be a failure. Some of [`SILENCE_LASTS`] passes before it is measured.
+const WRITE_AWAITED: Millis = Millis::from_secs(60);
+
+/// With fewer good answers a second the site is quiet, and missing writes mean nothing.
+const BUSY_RATE: u64 = 2;
 
 /// Counts by the name that [`queries`] has given them.
 pub type Counts = BTreeMap<String, Responses>;
@@ -118,6 +125,20 @@ pub fn error_rate(before: Responses, after: Responses, watched: Millis) -> Error
     }
 }
 
+/// Whether writes have stopped although users are there. `after` was counted over the time `counted_for`.
+pub fn writes_have_stopped(
+    before: Responses,
+    after: Responses,
+    counted_for: Millis,
+    activity: WriteActivity,
+) -> bool {
+    // A short visit of a crawler raises the refusals too, but seldom so far.
+    let refusals_rose =
+        after.refused >= after.total / 4 && has_risen(before, after, |responses| responses.refused);
+    after.good().saturating_mul(1000) >= counted_for.0.saturating_mul(BUSY_RATE).max(1)
+        && usage::is_too_silent(activity, refusals_rose)
+}
+
 /// The result for a rollout; `rollout.responses` in `status --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Analysis {
@@ -129,6 +150,12 @@ pub struct Analysis {
     pub before: Responses,
     /// Since the admission.
     pub after: Responses,
+    /// Why the result is [`ErrorRate::Risen`], if the counts do not show that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<UsageFault>,
+    /// Whether it is about the old release, after a rollback.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rolled_back: bool,
 }
 
 impl Analysis {
@@ -139,47 +166,89 @@ impl Analysis {
     pub fn text(&self) -> String {
         let of = self.member.as_ref().map(|member| format!(" of {member}")).unwrap_or_default();
         let Self { before, after, .. } = *self;
-        if is_stuck(after) {
-            format!(
-                "{} requests{of} are waiting, and {} were answered since the upgrade",
-                after.waiting,
-                after.good()
-            )
-        } else if after.refused > after.errors && self.error_rate >= ErrorRate::Doubtful {
-            let [after, before] = [after, before].map(|seen| format!("{} of {}", seen.refused, seen.total));
-            format!("{after} responses{of} were 4xx since the upgrade, and {before} before")
+        let (since, earlier) = if self.rolled_back {
+            ("since the rollback", "before the upgrade")
         } else {
-            format!("{after} responses{of} were 5xx or missing since the upgrade, and {before} before")
+            ("since the upgrade", "before")
+        };
+        match &self.fault {
+            Some(UsageFault::Page(text)) => text.clone(),
+            Some(UsageFault::WritesStopped { database, activity }) => format!(
+                "nothing was written to database {database} for {}, while the trial saw at least {} writes in {}; \
+                 {} of {} responses were 4xx {since}",
+                span(activity.silent.unwrap_or_default().0),
+                activity.busy,
+                span(activity.measured.0),
+                after.refused,
+                after.total
+            ),
+            None if is_stuck(after) => {
+                format!(
+                    "{} requests{of} are waiting, and {} were answered {since}",
+                    after.waiting,
+                    after.good()
+                )
+            }
+            None if after.refused > after.errors && self.error_rate >= ErrorRate::Doubtful => {
+                let [after, before] =
+                    [after, before].map(|seen| format!("{} of {}", seen.refused, seen.total));
+                format!("{after} responses{of} were 4xx {since}, and {before} {earlier}")
+            }
+            None => format!("{after} responses{of} were 5xx or missing {since}, and {before} {earlier}"),
         }
     }
+}
+
+/// What to do about a bad result of a rollout that has ended.
+pub fn remedy(rollout: &Rollout) -> &'static str {
+    if rollout.way() == Direction::Forward {
+        "read the application's log; to return to the previous release: lockkeeper rollback --reason TEXT"
+    } else {
+        "read the application's log; the new release may have changed what a rollback does not restore, such as a cache or a queue"
+    }
+}
+
+/// The admissions that are done in the present direction, each with its end, the earliest first.
+fn admissions(rollout: &Rollout) -> Vec<(LogTime, &BalancerServer)> {
+    let done = |step: &Step| match rollout.phase(step.id) {
+        Some(StepPhase::Done { ended, .. }) if !step.ends_stay => Some(*ended),
+        _ => None,
+    };
+    let mut all = Vec::from_iter(rollout.way_steps().iter().filter_map(|step| match &step.action {
+        Action::Admit(at) => Some((done(step)?, at)),
+        _ => None,
+    }));
+    all.sort_by_key(|(ended, _)| *ended);
+    all
 }
 
 /// The admitted servers that are counted, each with whether the count is its own.
 fn counted(rollout: &Rollout) -> Vec<(&BalancerServer, bool)> {
     let plan = &rollout.plan;
-    if plan.from == plan.to || rollout.way() != Direction::Forward {
+    if plan.from == plan.to {
         return Vec::new();
     }
-    let mut admissions: Vec<_> = plan.steps.iter().filter(|step| !step.ends_stay).collect();
-    admissions.sort_by_key(|step| match rollout.phase(step.id) {
-        Some(StepPhase::Done { ended, .. }) => Some(*ended),
-        _ => None,
-    });
+    let mut admissions = admissions(rollout);
+    // Until the last member is switched back, a count of the whole site has the errors of the new release.
+    if rollout.way() != Direction::Forward && !plan.strategy.stops_all_members() {
+        admissions.reverse();
+    }
     let mut whole_sites = BTreeSet::new();
-    let servers = admissions.into_iter().filter_map(|step| {
-        let Action::Admit(at) = &step.action else { return None };
+    let servers = admissions.into_iter().filter_map(|(_, at)| {
         let own = !matches!(plan.targets.balancers.get(&at.balancer)?.kind, BalancerKind::Nginx { .. });
-        let counts = rollout.is_done(step.id) && rollout.outputs.contains_key(&cursor_key(at));
+        let counts = rollout.outputs.contains_key(&cursor_key(at));
         (counts && (own || whole_sites.insert(&at.balancer))).then_some((at, own))
     });
     servers.collect()
 }
 
+/// A rollback has names of its own, because the leader may still hold counts of the new release.
 fn name(rollout: &Rollout, at: &BalancerServer) -> String {
-    format!("{}/{}/{}", rollout.id, at.balancer, at.member)
+    let way = if rollout.way() == Direction::Forward { "" } else { "/rollback" };
+    format!("{}/{}/{}{way}", rollout.id, at.balancer, at.member)
 }
 
-/// The active rollout, or the completed one that is still watched.
+/// The active rollout, or the last one while it is watched.
 pub fn subject(state: &State, now: LogTime) -> Option<&Rollout> {
     state.rollout.as_ref().or_else(|| watched(state, now))
 }
@@ -199,21 +268,41 @@ pub fn queries(state: &State, me: &MemberName, now: LogTime) -> BTreeMap<String,
     counted(rollout).into_iter().filter_map(query).collect()
 }
 
-/// None while nothing is counted.
-pub fn analyse(rollout: &Rollout, counts: &Counts, now: LogTime) -> Option<Analysis> {
-    if counts.is_empty() {
+/// None while nothing is counted, and no page is known to be broken.
+pub fn analyse(rollout: &Rollout, counts: &Counts, usage: &Usage, now: LogTime) -> Option<Analysis> {
+    let page = usage::broken_page(rollout, usage);
+    if counts.is_empty() && page.is_none() {
         return None;
     }
     let servers = counted(rollout);
     let after = |at| counts.get(&name(rollout, at)).copied();
-    servers.iter().find_map(|(at, _)| after(at))?;
+    if page.is_none() {
+        servers.iter().find_map(|(at, _)| after(at))?;
+    }
     let (before, watched) = (before(rollout), since_admission(rollout, now));
-    let analysis =
-        |member, after| Analysis { error_rate: error_rate(before, after, watched), member, before, after };
+    let rolled_back = rollout.way() != Direction::Forward;
+    let analysis = |member, after| Analysis {
+        error_rate: error_rate(before, after, watched),
+        member,
+        before,
+        after,
+        fault: None,
+        rolled_back,
+    };
     let own = servers.iter().filter(|(_, own)| *own);
     let mut members = own.filter_map(|(at, _)| Some(analysis(Some(at.member.clone()), after(at)?)));
     let risen = members.find(|member| member.error_rate == ErrorRate::Risen);
-    Some(risen.unwrap_or_else(|| analysis(None, servers.iter().filter_map(|(at, _)| after(at)).sum())))
+    let found = risen.unwrap_or_else(|| analysis(None, servers.iter().filter_map(|(at, _)| after(at)).sum()));
+    if found.error_rate == ErrorRate::Risen {
+        return Some(found);
+    }
+    let stopped = usage::activities(rollout, usage)
+        .into_iter()
+        .find(|(_, activity)| writes_have_stopped(before, found.after, counted_for(rollout, now), *activity));
+    match page.or(stopped.map(|(database, activity)| UsageFault::WritesStopped { database, activity })) {
+        None => Some(found),
+        fault => Some(Analysis { error_rate: ErrorRate::Risen, fault, ..found }),
+    }
 }
 
 /// The responses of each admitted member since then, at all balancers; none if some are not counted.
@@ -231,22 +320,22 @@ pub(super) fn by_member(rollout: &Rollout, counts: &Counts) -> Option<BTreeMap<M
 
 /// Since the last one. A leader whose clock is behind that of the log does not wait for it.
 fn since_admission(rollout: &Rollout, now: LogTime) -> Millis {
-    let admissions =
-        rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::Admit && !step.ends_stay);
-    let ended = admissions.filter_map(|step| match rollout.phase(step.id)? {
-        StepPhase::Done { ended, .. } => Some(ended.0),
-        StepPhase::Pending | StepPhase::Assigned { .. } | StepPhase::Failed { .. } | StepPhase::NotNeeded => {
-            None
-        }
-    });
-    match ended.max() {
-        Some(last) if last <= now.0.saturating_add(WATCH.0) => Millis(now.0.saturating_sub(last)),
+    match admissions(rollout).last() {
+        Some((last, _)) if last.0 <= now.0.saturating_add(WATCH.0) => Millis(now.0.saturating_sub(last.0)),
         Some(_) | None => SILENCE_LASTS,
     }
 }
 
-/// The wait before a rollout completes, so that its last member is assessed too. A site that had no traffic has none.
-pub(super) fn watching(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
+/// Since the first admission.
+fn counted_for(rollout: &Rollout, now: LogTime) -> Millis {
+    Millis(admissions(rollout).first().map_or(0, |(first, _)| now.0.saturating_sub(first.0)))
+}
+
+/// The wait before a rollout ends, so that its last member is assessed too. A site that had no traffic waits only for its pages.
+pub(super) fn watching(state: &State, rollout: &Rollout, facts: &Facts) -> Option<Wait> {
+    if usage::awaits_pages(state, rollout, facts) {
+        return Some(Wait::for_rollout(Word::Watching, "the pages that worked before are being requested"));
+    }
     let servers = counted(rollout);
     if !rollout.automatic.recovers || servers.is_empty() || before(rollout).total == 0 {
         return None;
@@ -257,11 +346,20 @@ pub(super) fn watching(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
             .iter()
             .map(|(at, own)| (facts.responses.get(&name(rollout, at)).copied().unwrap_or_default(), *own))
     };
-    let is_doubtful =
-        analyse(rollout, &facts.responses, now).is_some_and(|found| found.error_rate == ErrorRate::Doubtful);
-    let limit = if counts().any(|(after, _)| is_stuck(after)) {
+    let found = analyse(rollout, &facts.responses, &facts.usage, now);
+    let may_stop = |activity: WriteActivity, found: &Analysis| {
+        let later = WriteActivity { silent: activity.silent.map(|_| WRITE_AWAITED), ..activity };
+        writes_have_stopped(found.before, found.after, counted_for(rollout, now), later)
+    };
+    let awaits_write =
+        found.as_ref().filter(|found| found.error_rate != ErrorRate::Risen).is_some_and(|found| {
+            usage::activities(rollout, &facts.usage)
+                .into_iter()
+                .any(|(_, activity)| may_stop(activity, found))
+        });
+    let limit = if awaits_write || counts().any(|(after, _)| is_stuck(after)) {
         SILENCE_LASTS
-    } else if is_doubtful {
+    } else if found.is_some_and(|found| found.error_rate == ErrorRate::Doubtful) {
         REFUSALS_LAST
     } else if counts().all(|(after, own)| own && after.total >= WATCHED)
         || counts().all(|(after, _)| after.total + after.waiting == 0)
@@ -309,12 +407,12 @@ pub(super) fn before(rollout: &Rollout) -> Responses {
     drains.sum()
 }
 
-/// A clear rise halts a rollout once. An operator who resumes it has accepted the errors.
+/// A clear rise halts an upgrade once. An operator who resumes it has accepted the errors.
 pub(super) fn failure(rollout: &Rollout, facts: &Facts) -> Option<HaltCause> {
     let accepted =
         || rollout.incidents.halts.iter().any(|halt| matches!(halt.cause, HaltCause::ErrorsRose { .. }));
-    let analysis = analyse(rollout, &facts.responses, facts.wall.unwrap_or(rollout.started))?;
-    if analysis.error_rate != ErrorRate::Risen || !rollout.goes_on() {
+    let analysis = analyse(rollout, &facts.responses, &facts.usage, facts.wall.unwrap_or(rollout.started))?;
+    if analysis.error_rate != ErrorRate::Risen || !rollout.goes_on() || analysis.rolled_back {
         return None;
     }
     let text = analysis.text();
@@ -342,8 +440,16 @@ fn fails_alone(rollout: &Rollout, counts: &Counts, member: &MemberName) -> Optio
     rollout.serving().get(member).filter(|check| may && !check.ends_stay).map(|check| check.id)
 }
 
-/// A clear rise after the rollout has completed, or a doubtful one.
-pub fn risen_since<'a>(state: &'a State, counts: &Counts, now: LogTime) -> Option<(&'a Rollout, Analysis)> {
+/// A clear rise after the rollout has ended, or a doubtful one.
+pub fn risen_since<'a>(
+    state: &'a State,
+    counts: &Counts,
+    usage: &Usage,
+    now: LogTime,
+) -> Option<(&'a Rollout, Analysis)> {
     let rollout = watched(state, now)?;
-    Some((rollout, analyse(rollout, counts, now).filter(|found| found.error_rate >= ErrorRate::Doubtful)?))
+    Some((
+        rollout,
+        analyse(rollout, counts, usage, now).filter(|found| found.error_rate >= ErrorRate::Doubtful)?,
+    ))
 }

@@ -91,7 +91,9 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
         all.extend(unconfirmed.map(|wait| whole((since(rollout), wait))));
     }
     if rollout.goes_on() && rollout.way_steps().iter().all(|step| rollout.is_behind(step.id)) {
-        all.extend(super::responses::watching(rollout, facts).map(|wait| whole((since(rollout), wait))));
+        all.extend(
+            super::responses::watching(state, rollout, facts).map(|wait| whole((since(rollout), wait))),
+        );
     }
     all.extend(temporary_changes::waits(rollout));
 

@@ -197,7 +197,8 @@ pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
     let end = rollout.outage_ended.or(rollout.ended).unwrap_or(now);
     let second_end = rollout.second_outage_ended.or(rollout.ended).unwrap_or(now);
     let second = rollout.second_outage_began.map_or(0, |began| second_end.saturating_sub(began));
-    Some(end.saturating_sub(rollout.outage_began?) + second)
+    let others: u64 = rollout.other_outages.iter().map(|(began, ended)| ended.saturating_sub(*began)).sum();
+    Some(end.saturating_sub(rollout.outage_began?) + others + second)
 }
 
 /// How many settings were changed, and how many of them are still to be reverted.

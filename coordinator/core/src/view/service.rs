@@ -6,7 +6,7 @@ use super::{MemberView, RolloutView, Sighting, StatusView, picture, rollout_view
 pub use crate::rollout::notices::Users;
 use crate::{
     ids::MemberName,
-    observe::{Health, SiteChange},
+    observe::{Health, SiteChange, Usage},
     plan::ActionKind,
     rollout::{
         Facts, State,
@@ -148,6 +148,13 @@ pub fn reported(sightings: &BTreeMap<MemberName, Sighting>) -> Counts {
     sightings.values().flat_map(|seen| seen.responses.clone()).collect()
 }
 
+/// What all agents have seen of pages and writes.
+pub fn usage(sightings: &BTreeMap<MemberName, Sighting>) -> Usage {
+    let mut all = Usage::default();
+    sightings.values().for_each(|seen| all.add(seen.usage.clone()));
+    all
+}
+
 /// Every notice that is still to be sent, with whether the site serves. `now` is the leader's wall clock.
 pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
     notices::errands(state, facts, now, || users_now(state, facts, now))
@@ -167,7 +174,7 @@ fn users_now(state: &State, facts: &Facts, now: LogTime) -> Users {
         };
         member(&view, seen).behind_balancer(facts.balancer_lost)
     }))
-    .given(responses::analyse(rollout, &facts.responses, now).as_ref())
+    .given(responses::analyse(rollout, &facts.responses, &facts.usage, now).as_ref())
 }
 
 /// Whether its stop has begun and not succeeded.

@@ -347,3 +347,32 @@ fn after_completion_restore_discards_later_writes_if_all_are_given_up_and_approv
     assert_eq!(settles(&mut scenario), "restored");
     assert_eq!(restore(&mut scenario, Some(UNCOUNTED)), "LK3042");
 }
+
+#[test]
+fn time_in_service_between_refused_rollbacks_is_no_outage_and_the_halt_names_the_table() {
+    use lockkeeper_core::view::{picture::outage_ms, rollout_view};
+    let mut scenario = recorded(AUTOMATIC, 3);
+    assert_eq!(settles(&mut scenario), "completed");
+    let outage =
+        |scenario: &Scenario| outage_ms(&rollout_view(latest(scenario)), scenario.group.clock).unwrap();
+    for _ in 0..2 {
+        let earlier = outage(&scenario);
+        scenario.group.clock += 3_600_000;
+        roll_back(&mut scenario, &[]);
+        let restore = scenario.until(RestoreDatabase);
+        scenario.group.clock += 7_000;
+        let refusal =
+            OutcomeResult::Failed { code: NO_PLACE.into(), text: "2 rows of tags".into(), verdict: None };
+        scenario.group.outcome(&restore.attempt, refusal);
+        scenario.group.lead();
+        assert!(notices(&mut scenario).iter().all(|(code, _)| code == "back-in-service"));
+        assert_eq!(settles(&mut scenario), "halted");
+        assert!((7_000..20_000).contains(&(outage(&scenario) - earlier)), "{earlier}, {}", outage(&scenario));
+        let facts = scenario.group.facts();
+        let closing =
+            lockkeeper_core::rollout::closing::closing(scenario.rollout(), Default::default(), None);
+        for text in [why(&scenario.group.state, &facts).remove(0).text, closing.unwrap()] {
+            assert!(text.contains("2 rows of tags") && !text.contains("automatic"), "{text}");
+        }
+    }
+}

@@ -86,6 +86,7 @@ mod trust;
 mod twin_group;
 mod typos;
 mod unproven;
+mod usage;
 mod uwm;
 mod window;
 mod windows;

@@ -4,6 +4,8 @@ pub mod edit;
 #[cfg(test)]
 mod tests;
 
+use crate::entrance::Entrance;
+
 /// The server at which requests wait.
 pub const SERVER_LINE: &str = "server hold 127.0.0.1:1 backup disabled no-check";
 
@@ -83,6 +85,19 @@ fn lines(files: &[String]) -> impl Iterator<Item = Line> {
         })
     });
     all.filter(|line| !line.text.is_empty())
+}
+
+/// Where requests go to `backend` unless a rule says otherwise.
+pub fn entrances(files: &[String], backend: &str) -> Vec<Entrance> {
+    let lines = Vec::from_iter(lines(files));
+    let leads_there = |section: &&[Line]| {
+        section
+            .iter()
+            .any(|line| matches!(line.word(0), "listen" | "default_backend") && line.word(1) == backend)
+    };
+    let sections = lines.chunk_by(|_, next| !next.begins_section()).filter(leads_there);
+    let binds = sections.flatten().filter(|line| line.word(0) == "bind");
+    binds.filter_map(|bind| Entrance::of(&Vec::from_iter(bind.words().skip(1)), "")).collect()
 }
 
 /// The lines that apply to a backend. Each section's begin with its header.

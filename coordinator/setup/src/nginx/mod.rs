@@ -7,6 +7,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+use crate::entrance::Entrance;
 pub use hold::hold_line;
 pub use plain::{Conversion, Replacement};
 use std::{collections::BTreeSet, ops::Range};
@@ -171,6 +172,42 @@ impl Configuration {
             }
         }
         found
+    }
+
+    /// Where the servers listen that pass requests to an upstream.
+    pub fn entrances(&self, upstream: &str) -> Vec<Entrance> {
+        let http = self.directives().into_iter().filter(|(_, directive)| directive.word(0) == "http");
+        let servers = http.flat_map(|(file, block)| self.content(file, block));
+        let servers =
+            servers.filter(|(file, block)| block.word(0) == "server" && self.leads_to(file, block, upstream));
+        let mut found = Vec::new();
+        for (file, server) in servers {
+            let content = self.content(file, server);
+            let arguments = |name: &str| {
+                let named = content.iter().filter(|(_, directive)| directive.word(0) == name);
+                Vec::from_iter(named.map(|(_, directive)| {
+                    Vec::from_iter((1..).map(|at| directive.word(at)).take_while(|word| !word.is_empty()))
+                }))
+            };
+            let is_plain = |name: &&str| {
+                name.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c))
+                    && name.contains(char::is_alphabetic)
+            };
+            let name = arguments("server_name").into_iter().flatten().find(is_plain).unwrap_or_default();
+            let mut listens = arguments("listen");
+            if listens.is_empty() {
+                listens.push(vec!["80"]);
+            }
+            found
+                .extend(listens.iter().filter_map(|words| Entrance::of(words, name.trim_start_matches('.'))));
+        }
+        found
+    }
+
+    fn leads_to(&self, file: &File, block: &Directive, upstream: &str) -> bool {
+        self.content(file, block).into_iter().any(|(file, directive)| {
+            passes_to(directive) == Some(upstream) || self.leads_to(file, directive, upstream)
+        })
     }
 
     /// The ports that the servers of `http` name.

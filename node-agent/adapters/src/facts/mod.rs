@@ -8,6 +8,7 @@ pub mod machine;
 mod output;
 pub(crate) mod precondition;
 mod rollback;
+mod usage;
 
 use crate::{
     balancer::steps as balancer,
@@ -165,6 +166,7 @@ impl Inspector {
             facts.health = Some(self.steps.health(health).await);
         }
         facts.responses = crate::balancer::steps::responses::count(&query.responses).await;
+        facts.usage = Box::pin(self.usage(&query.usage)).await;
         let looking = Looking::begin(LOOK_WITHIN);
         if let Some(rollback) = &query.rollback {
             facts.rollback = self.before_rollback(rollback, &looking).await;

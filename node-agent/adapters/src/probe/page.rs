@@ -1,12 +1,13 @@
 //! Visits a page as a browser would: with its redirects, cookies, scripts and style sheets.
 //!
-//! Every request goes to the member itself. A redirect to another name, such as the site's public one, changes only the headers
+//! Every request goes to the address of the probes, which is a member or a balancer. A redirect to another name, such as the site's public one, changes only the headers
 //! that a proxy would set.
 
 use crate::http::{HttpRequest, HttpResponse, exchange, parse};
 use futures::future::join_all;
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 use lockkeeper_core::{
+    observe::PagesQuery,
     plan::{
         action::Probe,
         trial::{PageDetail, PageFault, PageStatus, origin},
@@ -45,9 +46,24 @@ pub async fn survey(probes: &[Probe], paths: &[String]) -> Vec<PageStatus> {
 
 /// Adds what the new release answers. Ends at the first page that is broken, and returns it.
 pub async fn compare(probes: &[Probe], pages: &mut [PageStatus]) -> Option<PageStatus> {
+    first_broken(probes, pages, FIRST_WITHIN).await
+}
+
+/// What is wrong with pages that users get already; none if they work as before the upgrade.
+pub async fn revisit(query: &PagesQuery) -> Option<String> {
+    let broken = first_broken(&query.probes, &mut query.pages.clone(), Duration::ZERO).await?;
+    let counts = !query.only_assets || broken.fault() == Some(PageFault::Assets);
+    counts.then(|| broken.text_of("the release before the upgrade", "the one that runs now"))
+}
+
+async fn first_broken(
+    probes: &[Probe],
+    pages: &mut [PageStatus],
+    first_within: Duration,
+) -> Option<PageStatus> {
     for page in pages.iter_mut().filter(|page| page.works_today()) {
         let (began, limit) = (Instant::now(), Duration::from(page.time_limit()));
-        let mut within = FIRST_WITHIN.max(limit);
+        let mut within = first_within.max(limit);
         for nth in 1.. {
             let (new, detail) = visit(probes, &page.path, within).await.unzip();
             // A page that was slow at first is still called so if it then does not come in time.
@@ -79,16 +95,31 @@ async fn visit(probes: &[Probe], path: &str, within: Duration) -> Option<(u16, P
         .get(header::CONTENT_TYPE)
         .is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
     let named = if is_html && answer.status.is_success() { assets(&url, &answer.body) } else { Vec::new() };
-    let own = named.iter().filter(|asset| asset.host() == url.host()).take(ASSETS_MAX);
-    let load = async |asset: &Url| {
-        let answer = timeout(within, browser.get(asset, true)).await;
-        answer.is_ok_and(|answer| answer.is_some_and(|answer| answer.status.as_u16() < 400))
+    let is_own = |asset: &Url| {
+        asset.host() == url.host() || asset.host_str() == Some(browser.https.server_name.as_str())
+    };
+    let own = named.iter().filter(|(asset, _)| is_own(asset)).take(ASSETS_MAX);
+    let load = async |(asset, kind): &(Url, AssetKind)| {
+        timeout(within, browser.load(asset, *kind)).await.is_ok_and(|loaded| loaded == Some(true))
     };
     let results = join_all(own.map(load)).await;
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     let loaded = results.iter().filter(|loaded| **loaded).count();
     let (assets, missing) = (count(named.len()), count(results.len() - loaded));
     Some((answer.status.as_u16(), PageDetail { took, loops, assets, loaded: count(loaded), missing }))
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AssetKind {
+    Script,
+    Module,
+    StyleSheet,
+}
+
+/// Where an answer redirects to.
+fn location(url: &Url, answer: &HttpResponse) -> Option<Url> {
+    let location = answer.headers.get(header::LOCATION).filter(|_| answer.status.is_redirection())?;
+    url.join(location.to_str().ok()?).ok().filter(|next| matches!(next.scheme(), "http" | "https"))
 }
 
 struct Browser {
@@ -102,21 +133,52 @@ impl Browser {
     async fn follow(&mut self, mut url: Url) -> Option<(Url, HttpResponse, bool)> {
         let mut left = REDIRECTS_MAX;
         loop {
-            let answer = self.get(&url, false).await?;
+            let answer = self.get(&url, "text/html, */*", false).await?;
             for cookie in answer.headers.get_all(header::SET_COOKIE) {
                 let pair = cookie.to_str().ok().and_then(|cookie| cookie.split(';').next()?.split_once('='));
                 self.cookies.extend(pair.map(|(name, value)| (name.trim().to_owned(), value.to_owned())));
             }
-            let location = answer.headers.get(header::LOCATION).filter(|_| answer.status.is_redirection());
-            let next = location.and_then(|location| url.join(location.to_str().ok()?).ok());
-            match next.filter(|next| matches!(next.scheme(), "http" | "https")) {
+            match location(&url, &answer) {
                 Some(next) if left > 0 => (url, left) = (next, left - 1),
                 next => return Some((url, answer, next.is_some())),
             }
         }
     }
 
-    async fn get(&self, shown: &Url, status_only: bool) -> Option<HttpResponse> {
+    /// Whether a browser could use what arrives. Many applications answer every unknown path with their start page and status 200.
+    async fn load(&self, asset: &Url, kind: AssetKind) -> Option<bool> {
+        let mut url = asset.clone();
+        for _ in 0..REDIRECTS_MAX {
+            let answer = self.get(&url, "*/*", true).await?;
+            match location(&url, &answer) {
+                // What another host delivers is not the release's.
+                Some(next) if next.host() != url.host() => return Some(true),
+                Some(next) => url = next,
+                None if !answer.status.is_success() => return Some(false),
+                None => return self.is_usable(&url, &answer, kind).await,
+            }
+        }
+        Some(false)
+    }
+
+    async fn is_usable(&self, url: &Url, answer: &HttpResponse, kind: AssetKind) -> Option<bool> {
+        let text = |name| answer.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let media = text(header::CONTENT_TYPE).split(';').next()?.trim().to_ascii_lowercase();
+        let (has_type, may_guess) = match kind {
+            AssetKind::StyleSheet => (media == "text/css", media.is_empty()),
+            AssetKind::Script | AssetKind::Module => {
+                (media.ends_with("javascript") || media.ends_with("ecmascript"), kind == AssetKind::Script)
+            }
+        };
+        if has_type || !may_guess || text(header::X_CONTENT_TYPE_OPTIONS).eq_ignore_ascii_case("nosniff") {
+            return Some(has_type);
+        }
+        // A browser tries it all the same, and generated scripts often come as HTML. A page begins with a tag.
+        let body = self.get(url, "*/*", false).await?.body;
+        Some(!String::from_utf8_lossy(&body).trim_start_matches('\u{feff}').trim_start().starts_with('<'))
+    }
+
+    async fn get(&self, shown: &Url, accept: &str, status_only: bool) -> Option<HttpResponse> {
         let mut url = self.member.clone();
         url.set_path(shown.path());
         url.set_query(shown.query());
@@ -124,7 +186,7 @@ impl Browser {
             shown.host_str()?.to_owned() + &shown.port().map(|port| format!(":{port}")).unwrap_or_default();
         let cookies =
             Vec::from_iter(self.cookies.iter().map(|(name, value)| format!("{name}={value}"))).join("; ");
-        let mut headers = vec![("accept", if status_only { "*/*" } else { "text/html, */*" })];
+        let mut headers = vec![("accept", accept)];
         headers.extend((!cookies.is_empty()).then_some(("cookie", cookies.as_str())));
         if shown.origin() != self.member.origin() {
             headers.extend([("host", host.as_str()), ("x-forwarded-proto", shown.scheme())]);
@@ -140,7 +202,7 @@ impl Browser {
 }
 
 /// The scripts and style sheets that a page names.
-fn assets(page: &Url, html: &[u8]) -> Vec<Url> {
+fn assets(page: &Url, html: &[u8]) -> Vec<(Url, AssetKind)> {
     let (mut base, mut found, mut emitter) = (page.clone(), Vec::new(), DefaultEmitter::default());
     emitter.naively_switch_states(true);
     for token in Tokenizer::new_with_emitter(html, emitter).flatten() {
@@ -153,8 +215,12 @@ fn assets(page: &Url, html: &[u8]) -> Vec<Url> {
         };
         match tag.name.as_slice() {
             b"base" => base = url("href").unwrap_or_else(|| base.clone()),
-            b"script" => found.extend(url("src")),
-            b"link" if is_style() => found.extend(url("href")),
+            b"script" => {
+                let is_module = value("type").is_some_and(|kind| kind.eq_ignore_ascii_case("module"));
+                let kind = if is_module { AssetKind::Module } else { AssetKind::Script };
+                found.extend(url("src").map(|url| (url, kind)));
+            }
+            b"link" if is_style() => found.extend(url("href").map(|url| (url, AssetKind::StyleSheet))),
             _ => {}
         }
     }
@@ -209,6 +275,14 @@ mod tests {
         let cases = [
             (whole(), None),
             (login(), Some(PageFault::Assets)),
+            (login().fallback(async || Html(PAGE)), Some(PageFault::Assets)),
+            (login().fallback(async || Redirect::to("/login")), Some(PageFault::Assets)),
+            (
+                login().fallback(async || ([("x-content-type-options", "nosniff")], "1")),
+                Some(PageFault::Assets),
+            ),
+            (login().fallback(async || ([("content-type", "text/javascript; charset=utf-8")], "<!--")), None),
+            (login().fallback(async || Html("generated()")), None),
             (instead(get(async || StatusCode::FORBIDDEN)), Some(PageFault::Status)),
             (instead(get(async || Redirect::to("/login"))), Some(PageFault::Loops)),
         ];
@@ -217,5 +291,19 @@ mod tests {
             assert_eq!(broken.and_then(|page| page.fault()), fault);
         });
         join_all(tried).await;
+    }
+
+    #[tokio::test]
+    async fn style_sheets_and_modules_need_their_types() {
+        let page = "<link rel=stylesheet href=a.css><script type=module src=a.js></script>";
+        for (css, js, loaded) in [("text/css", "application/javascript", 2), ("text/plain", "text/plain", 0)]
+        {
+            let site = Router::new()
+                .route("/page", get(async move || Html(page)))
+                .route("/a.css", get(async move || ([("content-type", css)], "a")))
+                .route("/a.js", get(async move || ([("content-type", js)], "a")));
+            let (_, seen) = visit(&serving(site).await, "/page", OLD_WITHIN).await.unwrap();
+            assert_eq!((seen.loaded, seen.missing), (loaded, 2 - loaded));
+        }
     }
 }

@@ -165,7 +165,10 @@ impl Host for SystemHost {
                 attempt.noting(host.switch_link(work, step)).await?;
                 host.end_old_processes(work).await
             }
-            Action::Drain(server) => attempt.noting(balancer::drain(work, server)).await,
+            Action::Drain(server) => {
+                Box::pin(host.survey_front(work, server)).await;
+                attempt.noting(balancer::drain(work, server)).await
+            }
             Action::Admit(server) => attempt.noting(balancer::admit(work, server)).await,
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
                 attempt.noting(host.hold_on(work, spec)).await

@@ -2,6 +2,7 @@
 //! nothing else. One trial at a time, in the background; whoever looks at this host is told how far it is.
 
 mod changes;
+mod live_writes;
 mod local;
 mod new_release;
 mod release;
@@ -69,6 +70,7 @@ pub(crate) struct Tries {
     ended: watch::Sender<TrialHistory>,
     /// Whether the one under way shall go on; none is under way without it.
     goes_on: Mutex<Option<watch::Sender<bool>>>,
+    pub live_writes: live_writes::LiveWrites,
 }
 
 /// How a trial ended, for people.
@@ -93,6 +95,7 @@ impl Tries {
             ended: watch::Sender::new(TrialHistory::default().with([&known])),
             known: Mutex::new(known),
             goes_on: Mutex::default(),
+            live_writes: live_writes::LiveWrites::default(),
         });
         let databases: Vec<DatabaseName> = tries.known().keys().cloned().collect();
         for database in &databases {
@@ -189,7 +192,10 @@ impl Tries {
         self.store(&begun);
         let (tries, order) = (self.clone(), order.clone());
         tokio::spawn(async move {
-            tries.all(&order, until).await;
+            tokio::select! {
+                () = tries.all(&order, until) => {}
+                () = Box::pin(tries.live_writes.measure(&tries.engines, &order)) => {}
+            }
             tries.over().await;
         });
         begun

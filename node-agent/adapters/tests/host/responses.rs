@@ -132,3 +132,46 @@ async fn nginx_counts_the_site_in_its_own_log_also_after_a_rotation() {
         [Responses { total: 12, errors: 6, denied: Some(0), ..Responses::default() }; 2]
     );
 }
+
+#[tokio::test]
+async fn a_later_drain_forgets_where_counting_began_in_the_log_of_nginx() {
+    let proxy = Proxy::start(&["/usr/sbin/nginx", "-c"], NGINX).await;
+    Nginx::new("app", &proxy.command).unwrap().enable(false).await.unwrap();
+    let kind = BalancerKind::Nginx { upstream: "app".into(), command: proxy.command.clone() };
+    let (mut outputs, mut cursors) = (std::collections::BTreeMap::new(), Vec::new());
+    for _ in 0..2 {
+        proxy.answering().await;
+        for action in [Action::Drain, Action::Admit] {
+            let mut step = proxy.step(&kind, 0, 5_000, action);
+            step.inputs.clone_from(&outputs);
+            outputs.extend(carry_out(&proxy.host, &step).await.unwrap().outputs);
+        }
+        cursors.push(outputs["responses.cursor.front/n1"].clone());
+    }
+    assert!(cursors[0] != cursors[1] && !cursors[1].is_empty(), "{cursors:?}");
+}
+
+#[tokio::test]
+async fn a_script_that_nginx_delivers_itself_is_compared_through_nginx() {
+    use lockkeeper_core::rollout::evidence::SURVEY_FRONT;
+    let text =
+        NGINX.replace("location /", "location ~ js$ { root DIR; default_type text/javascript; } location /");
+    let proxy = Proxy::start(&["/usr/sbin/nginx", "-c"], &text).await;
+    Nginx::new("app", &proxy.command).unwrap().enable(false).await.unwrap();
+    let kind = BalancerKind::Nginx { upstream: "app".into(), command: proxy.command.clone() };
+    let release = |script: &str| {
+        let page = Page::ok(&format!("<script src={script}></script>"));
+        let page = Page { headers: "content-type: text/html\r\n".into(), ..page };
+        proxy.webs.iter().for_each(|web| web.set(page.clone()));
+    };
+    std::fs::write(proxy.path("old.js"), "start()").unwrap();
+    release("old.js");
+    let mut drain = proxy.step(&kind, 0, 5_000, Action::Drain);
+    drain.inputs.insert(SURVEY_FRONT.to_owned(), "[\"/\"]".to_owned());
+    let noted = &carry_out(&proxy.host, &drain).await.unwrap().outputs["pages.front/front"];
+    let mut query = FactsQuery::default();
+    query.usage.pages.insert(String::new(), serde_json::from_str(noted).unwrap());
+    assert_eq!(proxy.host.facts(&query).await.usage.pages[""], None);
+    release("new.js");
+    assert!(proxy.host.facts(&query).await.usage.pages[""].is_some());
+}

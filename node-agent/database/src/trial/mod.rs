@@ -30,6 +30,12 @@ pub trait Copier: Send + Sync {
     /// Comes back with their number when more than `most` sessions of others are at work on the server, and not for a moment only.
     async fn loaded(&self, most: u32) -> Answer<u32>;
 
+    /// By table of the live database, a text that changes when the table is written. The server's statistics may be late or leave
+    /// tables out, so equal texts prove nothing.
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>> {
+        Ok(BTreeMap::new())
+    }
+
     /// Removes what trials of this database left, also one that was broken off a moment ago.
     async fn clean(&self) -> Answer<()>;
 }

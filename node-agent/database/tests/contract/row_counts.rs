@@ -17,3 +17,17 @@ async fn larger_tables_are_counted_up_to_a_limit_and_again_when_they_are_empty()
     assert!(bed.superuser_runs("delete from record"));
     assert_eq!(count(&adapter, bed.spec.engine, Some(&earlier)).await.unwrap(), [("record".to_owned(), 0)].into());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_changes_the_mark_of_its_table() {
+    use lockkeeper_database::DatabaseAdapter as _;
+    let bed = Bed::new();
+    let adapter = bed.adapter("n1");
+    let mark = async || adapter.copier().unwrap().write_marks().await.unwrap().remove("record");
+    let (before, began) = (mark().await, std::time::Instant::now());
+    // MariaDB's mark is a time in whole seconds.
+    while mark().await == before {
+        assert!(began.elapsed().as_secs() < 30, "{before:?}");
+        assert!(bed.superuser_runs("insert into record (body) select body from record limit 1"));
+    }
+}

@@ -27,9 +27,9 @@ pub struct PageDetail {
     pub loops: bool,
     /// The scripts and style sheets that it names.
     pub assets: u32,
-    /// Those of them that the member has delivered.
+    /// Those of them that have arrived, with a type that a browser accepts.
     pub loaded: u32,
-    /// Those that it has not.
+    /// Those that have not.
     pub missing: u32,
 }
 
@@ -73,7 +73,7 @@ impl PageStatus {
         }
         let (old, new) =
             self.old_detail.as_ref().zip(self.new_detail.as_ref()).filter(|_| self.is_tested())?;
-        // Where a proxy delivers some of them, the member lacks them today too.
+        // Where a proxy delivers some of them, the member lacks them today too; `rollout::usage` asks the proxy.
         let lost = if old.missing == 0 { new.missing > 0 } else { new.loaded == 0 && new.missing > 0 };
         if new.loops {
             Some(PageFault::Loops)
@@ -89,6 +89,11 @@ impl PageStatus {
     }
 
     pub fn text(&self) -> String {
+        self.text_of("the running release", "the new one")
+    }
+
+    /// The same with other words for who has answered first, and who now.
+    pub fn text_of(&self, first: &str, second: &str) -> String {
         let word = |status: Option<u16>| {
             status.map_or_else(|| "no response".to_owned(), |status| status.to_string())
         };
@@ -96,20 +101,19 @@ impl PageStatus {
         let [before, now] =
             [&self.old_detail, &self.new_detail].map(|detail| detail.clone().unwrap_or_default());
         match self.fault() {
-            Some(PageFault::Loops) => format!(
-                "page {path} works with the running release, and redirects without end with the new one"
-            ),
+            Some(PageFault::Loops) => {
+                format!("page {path} works with {first}, and redirects without end with {second}")
+            }
             Some(PageFault::Assets) => format!(
-                "page {path} has lost scripts or style sheets: {} of {} loaded with the running release, {} of {} with the new one",
+                "page {path} has lost scripts or style sheets: {} of {} loaded with {first}, {} of {} with {second}",
                 before.loaded, before.assets, now.loaded, now.assets
             ),
-            Some(PageFault::Slow) => format!(
-                "page {path} took {} with the running release, and {} with the new one",
-                before.took, now.took
-            ),
-            None if !self.is_tested() => format!("page {path} tests nothing: {old} from the running release"),
+            Some(PageFault::Slow) => {
+                format!("page {path} took {} with {first}, and {} with {second}", before.took, now.took)
+            }
+            None if !self.is_tested() => format!("page {path} tests nothing: {old} from {first}"),
             Some(PageFault::Status) | None => {
-                format!("page {path}: {old} from the running release, {new} from the new one")
+                format!("page {path}: {old} from {first}, {new} from {second}")
             }
         }
     }

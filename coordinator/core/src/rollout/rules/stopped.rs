@@ -52,6 +52,9 @@ fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
     let wait = halted(rollout, facts, cause);
     let (more, first) = match (stage, missing) {
         (None, _) => return wait,
+        (Some(PolicyStage::Declined(reason)), _) if matches!(cause, HaltCause::BackInService { .. }) => {
+            (format!("no rollback: {}", crate::rollout::closing::obstacle(rollout, &reason)), None)
+        }
         (Some(PolicyStage::Declined(reason)), _) => (format!("no automatic rollback: {reason}"), None),
         // The policy does the rest.
         (Some(_), Some(member)) => (

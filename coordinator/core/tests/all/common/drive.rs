@@ -44,6 +44,7 @@ pub struct Group {
     pub rollback_look: Option<LastLook>,
     /// What the balancers count.
     pub responses: lockkeeper_core::rollout::responses::Counts,
+    pub usage: lockkeeper_core::observe::Usage,
     /// What agents report of their applications; none: they are not asked.
     pub health: Option<BTreeMap<MemberName, lockkeeper_core::observe::Health>>,
     requests: u64,
@@ -96,6 +97,7 @@ impl Group {
             last_look: None,
             health: None,
             responses: BTreeMap::new(),
+            usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
             requests: 0,
         };
@@ -280,6 +282,7 @@ impl Group {
             last_look: self.last_look.clone(),
             wall: Some(LogTime(self.clock)),
             responses: self.responses.clone(),
+            usage: self.usage.clone(),
             rollback_look: self.rollback_look.clone(),
             after_completion: None,
             balancer_lost: false,

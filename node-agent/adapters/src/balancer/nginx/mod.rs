@@ -49,6 +49,11 @@ impl Nginx {
         logs.unwrap_or_default().into_iter().map(PathBuf::from).collect()
     }
 
+    /// Where users reach this upstream; none if the configuration cannot be read.
+    pub(super) async fn entrances(&self) -> Option<Vec<lockkeeper_setup::entrance::Entrance>> {
+        Some(self.instance().await.ok()?.tested().await.ok()?.entrances(&self.upstream))
+    }
+
     async fn instance(&self) -> Result<&Instance, Failure> {
         self.instance.get_or_try_init(|| Instance::locate(&self.command)).await
     }

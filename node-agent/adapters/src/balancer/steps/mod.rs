@@ -1,6 +1,7 @@
 //! Drain and Admit as steps: capture, act, prove by what the balancer itself reports.
 
 pub(crate) mod answer;
+mod front;
 pub(crate) mod hold;
 mod hold_watch;
 pub(crate) mod responses;
@@ -313,6 +314,7 @@ impl Steps {
             Postcheck::Proven(found) => {
                 let mut done = self.attempt(work).done(found.evidence)?;
                 super::steps::responses::at_drain(work, server, &*balancer, &mut done).await;
+                self.add_front(work, server, &mut done);
                 Postcheck::Proven(done)
             }
             other => other,

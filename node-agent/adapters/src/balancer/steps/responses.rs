@@ -44,15 +44,25 @@ pub(super) async fn at_drain(work: &Work, at: &BalancerServer, balancer: &dyn Ba
                 good_answers(work, at, now.as_ref()).map_or("unknown".to_owned(), |good| good.to_string()),
             );
         }
-        let Some((pid, counted)) = now else { return };
+        let Some((pid, counted)) = now else { return forget_cursor(work, at, done) };
         if is_first {
             record(done, before_key(at), &counted);
         }
         record(done, cursor_key(at), &Cursor::Haproxy { pid, counted });
-    } else if let Some(nginx) = balancer.as_kind::<Nginx>().filter(|_| is_first) {
+    } else if let Some(nginx) = balancer.as_kind::<Nginx>() {
+        if !is_first {
+            return forget_cursor(work, at, done);
+        }
         let logs = nginx.access_logs().await.into_iter().take(LOGS_MAX);
         let before: Responses = logs.filter_map(|log| in_log(&log, None).ok()).sum();
         record(done, before_key(at), &before);
+    }
+}
+
+/// Counting from the earlier cursor would blame the next release for the errors of this one.
+fn forget_cursor(work: &Work, at: &BalancerServer, done: &mut Done) {
+    if work.inputs.contains_key(&cursor_key(at)) {
+        done.outputs.insert(cursor_key(at), String::new());
     }
 }
 
@@ -70,7 +80,7 @@ fn good_answers(work: &Work, at: &BalancerServer, now: Option<&(String, Response
 /// Adds nginx's cursor to the result of an admission. An earlier one would count the errors of the outage.
 pub(super) async fn at_admission(work: &Work, at: &BalancerServer, balancer: &dyn Balancer, done: &mut Done) {
     let Some(nginx) = balancer.as_kind::<Nginx>() else { return };
-    if work.inputs.contains_key(&cursor_key(at)) {
+    if work.inputs.get(&cursor_key(at)).is_some_and(|cursor| !cursor.is_empty()) {
         return;
     }
     let end = |log: PathBuf| {
@@ -83,7 +93,7 @@ pub(super) async fn at_admission(work: &Work, at: &BalancerServer, balancer: &dy
     }
 }
 
-fn record(done: &mut Done, key: String, value: &impl Serialize) {
+pub(super) fn record(done: &mut Done, key: String, value: &impl Serialize) {
     let json = serde_json::to_string(value)
         .ok()
         .filter(|json| json.len() <= lockkeeper_core::rollout::limits::TEXT_MAX);

@@ -286,6 +286,10 @@ impl Copier for MariaDb {
         loaded(most, || found.server.session.value(ACTIVE)).await
     }
 
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>> {
+        writes::times(&self.find_for(Purpose::Inspect).await?.server.session, &self.spec.name).await
+    }
+
     async fn clean(&self) -> Answer<()> {
         // Then it is another host's to clean up.
         let Some(found) = self.alone(LET_GO_WITHIN).await? else { return Ok(()) };

@@ -11,6 +11,7 @@ use crate::{
     advisory::{CounterScope, TABLE_IDS},
     lockout::sessions::SAMPLE_GAP,
 };
+use std::collections::BTreeMap;
 
 /// How often a reading is tried again until nothing was written in its own second.
 const READINGS: u32 = 50;
@@ -53,6 +54,13 @@ pub async fn uncounted(session: &MariadbSession, database: &str) -> Answer<Vec<(
     );
     let tables = session.texts::<2>(&query).await?;
     Ok(tables.into_iter().map(|[table, bytes]| (table, bytes.parse().unwrap_or(0))).collect())
+}
+
+/// When each table was last written, as far as the server knows.
+pub async fn times(session: &MariadbSession, database: &str) -> Answer<BTreeMap<String, String>> {
+    let query = "select table_name, cast(update_time as char) from information_schema.tables
+                 where table_schema = {database} and update_time is not null";
+    Ok(session.texts::<2>(&sql::about(query, database)).await?.into_iter().map(Into::into).collect())
 }
 
 /// The server's checksum of all rows of a table; none if it cannot be read.

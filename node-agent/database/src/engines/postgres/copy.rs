@@ -61,6 +61,11 @@ const ACTIVE: &str = "
     select count(*)::text from pg_stat_activity where state = 'active' and backend_type = 'client backend'
       and application_name <> $1 and usename !~ '^lk_trial_' and pid <> pg_backend_pid()";
 
+/// Tables are named as in an outline.
+const WRITE_MARKS: &str = "
+    select concat(nullif(schemaname, 'public') || '.', relname), (n_tup_ins + n_tup_upd + n_tup_del)::text
+    from pg_stat_user_tables where n_tup_ins + n_tup_upd + n_tup_del > 0 and schemaname !~ '^pg_'";
+
 /// Beside a trial's dump: the restore point that it saved, for whoever cleans up.
 const POINT: &str = "point.json";
 
@@ -272,6 +277,12 @@ impl Copier for Postgres {
     async fn loaded(&self, most: u32) -> Answer<u32> {
         let found = self.find_for(Purpose::Inspect).await?;
         loaded(most, || found.primary.session.value(ACTIVE, &[&PROGRAM])).await
+    }
+
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>> {
+        let found = self.find_for(Purpose::Inspect).await?;
+        let live = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        Ok(live.texts::<2>(WRITE_MARKS).await?.into_iter().map(Into::into).collect())
     }
 
     async fn clean(&self) -> Answer<()> {
