@@ -26,7 +26,18 @@ pub(crate) fn printed(job: &Job) -> io::Result<String> {
     answer(&job.argv, &wait_for(direct::whole(job))?)
 }
 
-/// The same of a tool.
+/// The same of a job whose first line is its answer.
+pub(crate) fn first_line(job: &Job) -> io::Result<String> {
+    let result = wait_for(direct::whole(job))?;
+    let printed = match &result.end {
+        _ if result.answered_in_time() => result.stdout.clone(),
+        End::TimedOut => return Err(io::Error::new(io::ErrorKind::TimedOut, failed(&job.argv, &result))),
+        _ => answer(&job.argv, &result)?,
+    };
+    Ok(printed.lines().next().unwrap_or_default().to_owned())
+}
+
+/// What a tool that changes nothing prints.
 pub(crate) fn ask(argv: &[&str]) -> io::Result<String> {
     printed(&job(argv, ASK_WITHIN))
 }
@@ -40,5 +51,20 @@ pub(crate) fn report(argv: &[&str]) -> io::Result<(bool, String)> {
         // With these, a wrapper such as `env` says that it could not start its command.
         End::Exited(code) if !(125..=127).contains(&code) => Ok((code == 0, result.stdout + &result.stderr)),
         _ => Err(failed(&job.argv, &result)),
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_has_answered_may_be_slow_to_exit() {
+        let first = |script| {
+            first_line(&job(&["sh", "-c", script], Millis::from_secs(3))).map_err(|error| error.kind())
+        };
+        assert_eq!(first("echo 3.3.2; sleep 600"), Ok("3.3.2".to_owned()));
+        assert_eq!(first("printf 3.3; sleep 600"), Err(io::ErrorKind::TimedOut));
+        assert_eq!(first("echo 3.3.2; exit 1"), Err(io::ErrorKind::Other));
     }
 }

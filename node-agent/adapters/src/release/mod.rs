@@ -114,7 +114,11 @@ fn kind(release: &Release) -> Box<dyn Kind + '_> {
 }
 
 pub fn installed(release: &Release) -> Result<String, Failure> {
-    kind(&Held::open(release)).installed().map_err(|error| HostCode::NotInstalled.failure(error.to_string()))
+    kind(&Held::open(release)).installed().map_err(|error| {
+        // A slow version command says nothing against the installation.
+        let is_slow = error.kind() == io::ErrorKind::TimedOut;
+        (if is_slow { HostCode::CommandTimedOut } else { HostCode::NotInstalled }).failure(error.to_string())
+    })
 }
 
 /// Fails if the release is known not to be stageable.

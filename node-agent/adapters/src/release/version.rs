@@ -47,7 +47,9 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             let job = Job::of_application(command, Vec::new());
             let result = direct::run(&job).await?;
             let what = wording::command(&command.argv);
-            result.check_exit(&what, &command.success)?;
+            if !result.answered_in_time() {
+                result.check_exit(&what, &command.success)?;
+            }
             line(&result.stdout, &what)
         }
     }

@@ -61,6 +61,12 @@ impl RunResult {
         Err(failure.with_output(self.errors()))
     }
 
+    /// Whether it had printed a whole first line when its time ran out. Some programs take long to exit.
+    pub(crate) fn answered_in_time(&self) -> bool {
+        self.end == End::TimedOut
+            && self.stdout.split_once('\n').is_some_and(|(first, _)| !first.trim().is_empty())
+    }
+
     /// Its end as a failure, without the output.
     pub fn failure(&self, what: &str) -> Failure {
         let (code, how) = match &self.end {

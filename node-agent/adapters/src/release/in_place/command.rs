@@ -2,7 +2,7 @@
 
 use super::Installation;
 use crate::{
-    exec::{Job, blocking::printed, launch::account},
+    exec::{Job, blocking::first_line, launch::account},
     release::{
         about, fail,
         tree::{Root, Writer},
@@ -87,7 +87,7 @@ impl Installation<'_> {
         Ok(((found.uid(), found.gid()), Path::new(if Path::new(path).is_dir() { path } else { "/" })))
     }
 
-    /// What the version command prints. Without a declared account it runs as the installation's owner.
+    /// The first line that the version command prints. Without a declared account it runs as the installation's owner.
     pub(super) fn printed_version(&self) -> io::Result<String> {
         let (owner, directory) = self.owner()?;
         let user = match self.spec.version_user.as_str() {
@@ -95,7 +95,7 @@ impl Installation<'_> {
             declared => declared.to_owned(),
         };
         let argv = &self.spec.version;
-        printed(&Job {
+        first_line(&Job {
             dir: directory.display().to_string(),
             needs_home: true,
             ..Job::as_user(&user, argv, ASK_WITHIN)

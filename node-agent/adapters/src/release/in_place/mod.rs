@@ -171,8 +171,7 @@ impl Kind for Installation<'_> {
         if self.is_unfinished() {
             return fail(format!("a switch of {} has not finished", self.spec.path));
         }
-        let printed = self.printed_version()?;
-        Ok(version_in(trimmed(printed.lines().next().unwrap_or_default())).to_owned())
+        Ok(version_in(trimmed(&self.printed_version()?)).to_owned())
     }
 
     fn check(&self) -> io::Result<()> {
