@@ -321,6 +321,7 @@ pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<Str
     let schema_must_change = state.floor() < lockkeeper_core::rollout::automatic::UNATTENDED_FEATURE;
     let mut observed =
         Observed { at, excluded, proven, earlier, trials, schema_must_change, ..Observed::default() };
+    observed.no_wait_for_timers = state.floor() < lockkeeper_core::rollout::jobs::JOBS_FEATURE;
     let mut notes = Vec::new();
     let mut databases: BTreeMap<DatabaseName, Result<ObservedDatabase, String>> = BTreeMap::new();
     for (member, node) in &state.nodes {

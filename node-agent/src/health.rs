@@ -3,7 +3,7 @@
 use crate::facts::HostObserver;
 use lockkeeper_core::{
     ids::{Attempt, MemberName, StepId},
-    observe::{FactsQuery, Health, HostFacts},
+    observe::{ExitWatch, FactsQuery, Health, HostFacts},
     profile::Profile,
     rollout::{State, health},
     time::{BootTime, LogTime, Millis},
@@ -21,6 +21,8 @@ const SELDOM: Millis = Millis::from_secs(30);
 pub(crate) struct Monitor {
     last: Option<(BootTime, u64, Health)>,
     settling: Settling,
+    /// The present round, and when it began on the wall clock.
+    round: (String, u64),
 }
 
 /// Of a member that was admitted at its first passed check.
@@ -53,6 +55,13 @@ impl Monitor {
             return None;
         }
         let watched = state.rollout.is_some() || health::watched(state, LogTime(clock.wall_ms())).is_some();
+        if self.round.0 != round {
+            self.round = (round.clone(), clock.wall_ms());
+        }
+        let exits = match state.rollout {
+            Some(_) => Some(ExitWatch::Rollout { progress: self.round.1 }),
+            None => watched.then_some(ExitWatch::Afterwards),
+        };
         let recent = last.filter(|(at, version, health)| {
             let every = if watched || health.state.is_failure() { OFTEN } else { SELDOM };
             !was_settling
@@ -68,7 +77,9 @@ impl Monitor {
                     profile.and_then(|profile| health::query(state, profile, me, installed.as_ref()));
                 let at = clock.boot();
                 let seen = match health {
-                    Some(_) => observer.observe(&FactsQuery { health, ..FactsQuery::default() }).await.health,
+                    Some(_) => {
+                        observer.observe(&FactsQuery { health, exits, ..FactsQuery::default() }).await.health
+                    }
                     None => None,
                 };
                 (at, Health { round, ..seen.unwrap_or_default() })

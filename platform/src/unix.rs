@@ -17,6 +17,11 @@ pub mod clock {
         read(ClockId::Boottime)
     }
 
+    /// The same without the time in which it slept.
+    pub fn awake_ms() -> u64 {
+        read(ClockId::Monotonic)
+    }
+
     /// Since 1970.
     pub fn wall_ms() -> u64 {
         read(ClockId::Realtime)

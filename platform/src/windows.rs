@@ -7,6 +7,11 @@ pub mod clock {
         time::{Instant, SystemTime},
     };
 
+    /// The time in which the machine slept is not told apart here.
+    pub fn awake_ms() -> u64 {
+        boot_ms()
+    }
+
     /// Since the machine was started. Goes on while it sleeps, and no person sets it.
     pub fn boot_ms() -> u64 {
         /// What the system tells in seconds, and since when this program counts on by itself.

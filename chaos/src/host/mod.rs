@@ -138,7 +138,9 @@ impl FakeHost {
             Action::MaintenanceOn(_) | Action::MaintenanceOff(_) => self.look_answer().await,
             Action::ChangeSetting(step) => self.look_setting(step, &step.value, work).await,
             Action::RestoreSetting(step) => self.look_setting(step, setting::before(step, work), work).await,
-            Action::KeepSetting(_) => Ok(Precheck::Ready { captured: String::new() }),
+            Action::KeepSetting(_) | Action::WaitForJobs(_) => {
+                Ok(Precheck::Ready { captured: String::new() })
+            }
             Action::ProveNoWriters(_) => self.look_no_writers().await,
             Action::Backup(_)
             | Action::ProveBackup(_)
@@ -167,7 +169,7 @@ impl FakeHost {
             Action::MaintenanceOff(_) => self.answer(answer_before(work), &by).await,
             Action::ChangeSetting(step) => self.set(step, &step.value, &by).await,
             Action::RestoreSetting(step) => self.set(step, setting::before(step, work), &by).await,
-            Action::KeepSetting(_) => Ok(()),
+            Action::KeepSetting(_) | Action::WaitForJobs(_) => Ok(()),
             Action::ProveNoWriters(_) => self.prove_no_writers(&by).await,
             Action::Backup(step) => self.back_up(step, &by).await,
             Action::ProveBackup(step) => self.prove_backup(step, &by).await,
@@ -200,6 +202,7 @@ impl FakeHost {
             Action::MaintenanceOff(_) => self.prove_answer(answer_before(work), work).await,
             Action::ChangeSetting(step) => self.prove_set(step, &step.value, work).await,
             Action::RestoreSetting(step) => self.prove_set(step, setting::before(step, work), work).await,
+            Action::WaitForJobs(_) => Ok(Postcheck::Proven(proven("no job is running"))),
             Action::KeepSetting(_) => Ok(Postcheck::Proven(proven("stays"))),
             Action::ProveNoWriters(step) => self.no_writers_proven(step, work).await,
             Action::Backup(step) => Ok(self.backup_taken(step)),
@@ -293,6 +296,7 @@ fn target(work: &Work, me: &MemberName) -> Target {
         | Action::StartService(_)
         | Action::Prove(_)
         | Action::CleanUp(_)
+        | Action::WaitForJobs(_)
         | Action::Run(_) => Target::Member(me.clone()),
         Action::ChangeSetting(step) | Action::RestoreSetting(step) | Action::KeepSetting(step) => {
             setting::target(step, me)

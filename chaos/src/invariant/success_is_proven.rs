@@ -98,6 +98,7 @@ impl SuccessIsProven {
             | Action::ChangeSetting(_)
             | Action::RestoreSetting(_)
             | Action::KeepSetting(_)
+            | Action::WaitForJobs(_)
             | Action::CleanUp(_) => true,
         }
     }

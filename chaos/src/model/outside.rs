@@ -245,6 +245,7 @@ impl Outside {
             | Action::RestoreSetting(_)
             | Action::KeepSetting(_)
             | Action::CleanUp(_)
+            | Action::WaitForJobs(_)
             | Action::Run(_) => true,
         };
         let stage = if landed { Stage::Landed } else { Stage::Refused };

@@ -44,7 +44,7 @@ pub const COMPATIBLE_EDITS: [(&str, &str); 7] = [
     ),
     // linux
     (
-        "a21f07a483693995f950c812517b7df7d0092d0ec7b3abafb61e9ba35761416a",
+        "2b5154f7f1f414d352e899f71a4cb12012e382d4e75dec1ea578e78734636fc0",
         "0f645211130fbc6803c66b10cf4cbd0b03df5de1ca961711ca415f3d007000e9",
     ),
     // keycloak

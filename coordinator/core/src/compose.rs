@@ -73,6 +73,12 @@ pub struct Container {
     pub state: String,
     /// Its restart policy, such as `always` or `no`.
     pub restart: String,
+    /// How often the engine has restarted it since it was started by hand.
+    #[serde(default)]
+    pub restarts: usize,
+    /// That of its last process, unless another runs.
+    #[serde(default)]
+    pub exit_code: i64,
     /// Its main process on the host; 0 if it has none.
     pub pid: u32,
     /// Its variables, with those of its image.

@@ -3,6 +3,7 @@
 //! Knows nothing about how a host looks.
 
 mod drift;
+mod exits;
 mod files;
 mod foreign;
 mod health;
@@ -17,6 +18,7 @@ mod usage;
 
 pub use crate::step::account::{AccountQuery, SeenAccount};
 pub use drift::{Drift, DriftQuery, SiteChange};
+pub use exits::{Exit, ExitBaseline, ExitHistory, ExitVerdict, ExitWatch};
 pub use files::{FileFacts, PackQuery, PackedFiles, StagingQuery};
 pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
 pub use health::{ExpectedService, Health, HealthQuery, HealthState};
@@ -93,6 +95,9 @@ pub struct FactsQuery {
     /// Whether this member's application serves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthQuery>,
+    /// With `health`: also whether its workers and timers keep failing. An agent asks only itself for that.
+    #[serde(skip)]
+    pub exits: Option<ExitWatch>,
     /// How this member's application version is found; empty: unknown.
     pub version: Option<VersionQuery>,
     /// Databases to look at, when this agent is asked to.

@@ -204,6 +204,9 @@ pub struct RolloutView {
     /// The members that the policy has set aside or excluded, each with how to bring it back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub without: BTreeMap<String, String>,
+    /// By member, the jobs that a stop has ended unfinished.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cut_off: BTreeMap<MemberName, crate::rollout::jobs::RunningJobs>,
     /// The time of `upgrade --at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_at: Option<u64>,
@@ -414,6 +417,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         responses: None,
         closing: None,
         without: without(rollout),
+        cut_off: crate::rollout::jobs::cut_off(rollout),
         start_at: rollout.start_at.map(|time| time.0),
         client_wait: crate::plan::ClientWait::of(&rollout.plan),
         hold: rollout.hold_figures(),

@@ -80,6 +80,7 @@ pub const fn step_title(kind: ActionKind) -> &'static str {
         ActionKind::RestoreSetting => "revert setting",
         ActionKind::KeepSetting => "keep setting",
         ActionKind::CleanUp => "clean up",
+        ActionKind::WaitForJobs => "wait for jobs",
     }
 }
 

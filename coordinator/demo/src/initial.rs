@@ -212,6 +212,7 @@ fn work(member: &MemberName, version: &Version, service: ServiceSpec) -> Work {
             member: member.clone(),
             service,
             version: version.clone(),
+            jobs: None,
         }),
         targets: Arc::new(Targets {
             balancers: BTreeMap::new(),

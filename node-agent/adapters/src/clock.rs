@@ -12,3 +12,8 @@ pub fn wall_ms() -> u64 {
 pub fn boot() -> BootTime {
     BootTime(clock::boot_ms())
 }
+
+/// Milliseconds since the boot without those in which the machine slept, as systemd counts.
+pub fn awake_ms() -> u64 {
+    clock::awake_ms()
+}

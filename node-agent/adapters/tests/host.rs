@@ -21,6 +21,8 @@ mod carried_files;
 mod clean_up;
 #[path = "host/examination.rs"]
 mod examination;
+#[path = "host/exits.rs"]
+mod exits;
 #[path = "host/files.rs"]
 mod files;
 #[path = "host/front.rs"]
@@ -33,6 +35,8 @@ mod hold;
 mod hold_setup;
 #[path = "host/in_place.rs"]
 mod in_place;
+#[path = "host/jobs.rs"]
+mod jobs;
 #[path = "host/migration_files.rs"]
 mod migration_files;
 #[path = "host/nginx.rs"]

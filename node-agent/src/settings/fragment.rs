@@ -146,7 +146,7 @@ fn value<T>(
 }
 
 fn actions(item: &Item<'_>) -> Option<Vec<ActionKind>> {
-    let words = ActionKind::ALL.map(|kind| (kind.as_str(), kind));
+    let words = Vec::from_iter(ActionKind::in_policies().map(|kind| (kind.as_str(), kind)));
     let list = item.list()?;
     Some(list.iter().filter_map(|item| item.renamed_word(&words)).collect())
 }

@@ -92,10 +92,10 @@ pub fn settings(input: &Fragment, document: &Document<'_>) -> Option<Settings> {
             filter: input.log_filter.clone().unwrap_or_else(|| "info".to_owned()),
             format: input.log_format.unwrap_or(LogFormat::Text),
         },
-        allowed: input.actions.as_ref().map_or_else(
-            || ActionKind::ALL.into_iter().collect(),
-            |actions| actions.iter().copied().collect(),
-        ),
+        allowed: input
+            .actions
+            .as_ref()
+            .map_or_else(|| ActionKind::in_policies().collect(), |actions| actions.iter().copied().collect()),
         machine: Machine {
             root: input.machine_root.clone().unwrap_or(Machine::default().root),
             sources: input

@@ -18,7 +18,7 @@ fn the_sample_reads_and_says_the_defaults() {
     let socket = Socket { group_is_set: true, ..least.socket.clone() };
     assert_eq!(sample, Settings { socket, traces, isolation, ..least.clone() });
     assert_eq!(least.data, PathBuf::from("/var/lib/lockkeeper"));
-    assert_eq!(least.allowed.len(), ActionKind::ALL.len());
+    assert_eq!(least.allowed.len(), ActionKind::in_policies().count());
     assert_eq!(least.metrics, Metrics::On("127.0.0.1:7441".parse().unwrap()));
 }
 

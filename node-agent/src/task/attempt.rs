@@ -189,7 +189,7 @@ impl RunningAttempt {
     fn begin(&self) -> Result<AttemptEvent, TaskError> {
         let step = self.assignment().step.clone();
         let kind = step.action.kind();
-        if !self.context.allowed.contains(&kind) {
+        if !self.context.allowed.contains(&kind.allowed_as()) {
             let text = format_args!("this agent's policy does not allow {kind}");
             return Ok(AttemptEvent::Refused(AgentCode::ActionNotAllowed.failure(text)));
         }

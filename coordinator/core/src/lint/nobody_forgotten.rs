@@ -57,7 +57,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             for (kind, most) in &most {
                 // Some may be asked, or run, what the others are not: a health check that is missing on the way in has its
                 // own law.
-                let alike = !matches!(kind, ActionKind::Prove | ActionKind::Run);
+                let alike = !matches!(kind, ActionKind::Prove | ActionKind::Run | ActionKind::WaitForJobs);
                 if alike && counts.get(&(member, *kind)).copied().unwrap_or(0) < *most {
                     fault(format!("{member} has fewer {kind} steps in the {way} than other members"));
                 }

@@ -67,9 +67,17 @@ pub struct Health {
     pub age: Millis,
     /// Names the progress of the rollout at that moment; empty outside of one. Only compared.
     pub round: String,
+    /// It answers its health checks, and `state` is about a process that keeps exiting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub answers: bool,
 }
 
 impl Health {
+    /// Whether it cannot serve users.
+    pub const fn fails_users(&self) -> bool {
+        self.state.is_failure() && !self.answers
+    }
+
     /// The same observation, so much later.
     #[must_use]
     pub fn aged(self, by: Millis) -> Self {

@@ -64,6 +64,12 @@ fn allowed(plan: &Plan, timed: Timed) -> Option<Millis> {
         let hold = plan.targets.balancers.get(&server.balancer)?.hold;
         Some(hold.map_or(server.wait, |hold| hold.drain_limit(server.wait)))
     };
+    // It also expects that no job has begun since the wait for them.
+    let jobs = |step: &Step| match &step.action {
+        Action::StopService(stop) => stop.job_wait(),
+        _ => None,
+    };
+    let jobs = steps().filter_map(jobs).max().filter(|_| plan.waits_for_jobs());
     let (forecast, unmeasured) = match timed {
         Timed::Rehearsal => (outage(plan), None),
         Timed::Trial { took, start } => {
@@ -74,6 +80,6 @@ fn allowed(plan: &Plan, timed: Timed) -> Option<Millis> {
             (outage(plan).max(took), steps().filter(is_unmeasured).map(|step| step.deadline.soft).max())
         }
     };
-    let parts = [Some(allowance(forecast)), steps().filter_map(drain).max(), unmeasured];
+    let parts = [Some(allowance(forecast)), steps().filter_map(drain).max(), jobs, unmeasured];
     Some(Millis(parts.into_iter().flatten().fold(0, |sum, part| part.0.saturating_add(sum))))
 }

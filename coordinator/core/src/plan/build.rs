@@ -101,6 +101,10 @@ impl<'a> Build<'a> {
                 let from = self.versions.from;
                 Ok(Action::StopService(Self::service(self.input.profile, &scope, member, from)?))
             }
+            ActionKind::WaitForJobs => {
+                let from = self.versions.from;
+                Ok(Action::WaitForJobs(Self::service(self.input.profile, &scope, member, from)?))
+            }
             ActionKind::StartService => {
                 Ok(Action::StartService(Self::service(self.input.profile, &scope, member, &version)?))
             }
@@ -237,7 +241,7 @@ impl<'a> Build<'a> {
                 ServiceSpec::Windows(service)
             }
         };
-        Ok(ServiceAction { member: member.clone(), service, version: version.clone() })
+        Ok(ServiceAction { member: member.clone(), service, version: version.clone(), jobs: None })
     }
 
     /// What is done once for a database and what belongs to it, by its executor.
@@ -298,6 +302,7 @@ impl<'a> Build<'a> {
             | ActionKind::SwitchRelease
             | ActionKind::Drain
             | ActionKind::Admit
+            | ActionKind::WaitForJobs
             | ActionKind::StopService
             | ActionKind::StartService
             | ActionKind::UpgradeDatabase

@@ -2,7 +2,7 @@
 
 use super::{
     Action, Direction, Plan, SharedTarget, Step, Who,
-    action::{CommandSpec, CredentialDelivery, Probe, ServiceSpec, Until, UpgradeDatabase},
+    action::{CommandSpec, CredentialDelivery, Jobs, Probe, ServiceSpec, Until, UpgradeDatabase},
 };
 use crate::{
     command_line::changes_account,
@@ -154,8 +154,21 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
     let one = |purpose, spec| vec![PlannedCommand::of(purpose, spec)];
     let until = |until: &Option<Until>| until.iter().flat_map(|until| of_probes(&until.probes)).collect();
     match action {
-        Action::StopService(stop) => of_service(&stop.service, false),
-        Action::StartService(start) => of_service(&start.service, true),
+        Action::WaitForJobs(member) => member.jobs.iter().flat_map(|jobs| listing(jobs)).collect(),
+        Action::StopService(stop) => {
+            let before = stop.jobs.iter().flat_map(|jobs| {
+                jobs.before_stop
+                    .iter()
+                    .map(|spec| PlannedCommand::of("before stop", spec))
+                    .chain(listing(jobs))
+            });
+            before.chain(of_service(&stop.service, false)).collect()
+        }
+        Action::StartService(start) => {
+            let after = start.jobs.iter().flat_map(|jobs| &jobs.after_start);
+            let after = after.map(|spec| PlannedCommand::of("after start", spec));
+            of_service(&start.service, true).into_iter().chain(after).collect()
+        }
         Action::UpgradeDatabase(upgrade) => {
             [vec![PlannedCommand::migration(upgrade)], until(&upgrade.until)].concat()
         }
@@ -193,6 +206,10 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
         | Action::CopyFiles(_)
         | Action::CleanUp(_) => Vec::new(),
     }
+}
+
+fn listing(jobs: &Jobs) -> Option<PlannedCommand> {
+    Some(PlannedCommand::new("list jobs", jobs.command.as_ref()?, true))
 }
 
 fn of_service(service: &ServiceSpec, starts: bool) -> Vec<PlannedCommand> {

@@ -4,6 +4,7 @@ mod answer;
 mod balancer;
 mod drain_ahead;
 mod first;
+mod jobs;
 mod migration;
 mod sequence;
 mod stay;
@@ -138,8 +139,8 @@ impl<'a> Expansion<'a> {
         let scope = self.build(Direction::Forward).scope();
         let cluster = self.input.cluster;
         let around = |stages, way| switched::around(stages, cluster, scope, way);
-        let forward =
-            lockout::widened(ahead::stages(self.input, scope), scope, self.input.observed.lockout_gaps);
+        let forward = self.waiting_for_jobs(ahead::stages(self.input, scope));
+        let forward = lockout::widened(forward, scope, self.input.observed.lockout_gaps);
         for stage in &around(forward, Direction::Forward) {
             self.stage(stage, Direction::Forward);
         }
@@ -289,8 +290,12 @@ impl<'a> Expansion<'a> {
             (frame.way == Direction::Restore || self.rolls_back(frame)) && kind == ActionKind::StopService;
         let made_by = if stops_new { self.build(Direction::Forward) } else { build };
         let action = made_by.member_action(frame.template, member);
-        let Some(action) = self.taken(frame, action) else { return };
-        let limits = self.limits(frame.template, kind);
+        let runs_new = stops_new || (kind == ActionKind::StartService && frame.way == Direction::Forward);
+        let running = if runs_new { Direction::Forward } else { Direction::Undo };
+        let action = action.and_then(|action| self.with_jobs(action, member, running));
+        let Some(action) = self.taken(frame, action).flatten() else { return };
+        let (deadline, estimate) = self.limits(frame.template, kind);
+        let limits = (jobs::deadline(&action, deadline), estimate);
         let mut made = Made::new(action, Target::Member(member.clone()), Who::Member(member.clone()), limits);
         (made.makes_change, made.settles) = temporary_changes::keys(&made.action, &made.target);
         let service = made.settles.clone();

@@ -129,6 +129,10 @@ impl Plan {
         self.every_step().any(|step| step.action.kind() == ActionKind::CleanUp)
     }
 
+    pub fn waits_for_jobs(&self) -> bool {
+        self.steps.iter().any(|step| step.action.kind() == ActionKind::WaitForJobs)
+    }
+
     pub fn is_reboot(&self) -> bool {
         self.steps.iter().any(|step| step.action.reboots())
     }

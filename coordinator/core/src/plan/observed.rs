@@ -68,6 +68,9 @@ pub struct Observed {
     /// The plan that is amended copies no files ahead, as none of release 0.1.0 does. The steps of both must be the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nothing_ahead: bool,
+    /// Timers alone get no `wait-for-jobs`: an agent before 0.6.0 could not read that, or the plan that is amended or checked has none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_wait_for_timers: bool,
     /// No migration may leave the schema version as it is: an agent before 0.4.0 could not read that, or the plan that is amended or
     /// checked does not say it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

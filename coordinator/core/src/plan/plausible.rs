@@ -87,6 +87,9 @@ impl Doubts {
                 self.command(&setting.read);
                 self.command(&setting.write);
             }
+            Action::WaitForJobs(member) => {
+                member.jobs.iter().flat_map(|jobs| jobs.commands()).for_each(|command| self.command(command));
+            }
             Action::Prove(prove) => self.probes(&prove.probes),
             _ => {}
         }

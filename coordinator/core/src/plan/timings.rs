@@ -185,7 +185,9 @@ fn role(target: &Target) -> TargetRole {
     }
 }
 
-/// Clones have no users to wait for, and the time that a person took one day says nothing of another.
+/// Clones have no users or jobs to wait for, and the time that a person or a job took one day says nothing of another.
 fn waits_for_people(step: &Step) -> bool {
-    step.action.kind() == ActionKind::Drain || !step.by_hand().is_empty() || !step.dialog().is_empty()
+    matches!(step.action.kind(), ActionKind::Drain | ActionKind::WaitForJobs)
+        || !step.by_hand().is_empty()
+        || !step.dialog().is_empty()
 }

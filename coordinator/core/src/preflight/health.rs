@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 pub(super) fn failing(sightings: &BTreeMap<MemberName, Sighting>) -> Vec<Finding> {
     let all: Vec<_> =
         sightings.iter().filter_map(|(member, seen)| Some((member, seen.health.as_ref()?))).collect();
-    let nobody_serves = all.iter().all(|(_, health)| health.state.is_failure());
+    let nobody_serves = all.iter().all(|(_, health)| health.fails_users());
     let verdict = if nobody_serves { FindingVerdict::Blocked } else { FindingVerdict::Warning };
     let failing = all.into_iter().filter(|(_, health)| health.state.is_failure()).map(|(member, health)| {
         let text =

@@ -41,6 +41,7 @@ pub struct Profile {
     pub release: ReleaseLayout,
     /// How the application is worked; the first that applies.
     pub service: Vec<Alternative<ServiceTemplate>>,
+    pub jobs: Option<JobsTemplate>,
     /// How the installed version is found; the first that applies.
     pub version: Vec<Alternative<VersionTemplate>>,
     pub schema: Option<SchemaTemplate>,
@@ -223,6 +224,18 @@ pub enum VersionTemplate {
     Link(Template),
     /// First line of a command's output.
     Command(Box<CommandTemplate>),
+}
+
+/// See [`crate::step::jobs::Jobs`]. A command without arguments is none.
+#[derive(Debug, Clone, PartialEq)]
+pub struct JobsTemplate {
+    pub query: Template,
+    pub command: Option<CommandTemplate>,
+    pub wait: Template,
+    /// The limit of a wait during which users may be out.
+    pub wait_in_outage: Template,
+    pub before_stop: Option<CommandTemplate>,
+    pub after_start: Option<CommandTemplate>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -81,6 +81,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
     let https = top.get("https").and_then(|item| item.table()).map(|table| https(table, &context));
     let release = release(top, &context);
     let service = alternatives(top, "service", &context, service::service);
+    let jobs = top.get("jobs").and_then(|item| item.table()).map(|table| service::jobs(table, &context));
     let version = alternatives(top, "version", &context, version);
     let credential = alternatives(top, "credential", &context, credential);
     let schema = top.get("schema").and_then(|item| item.table()).map(|s| schema(s, &context));
@@ -111,6 +112,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         databases: databases.unwrap_or(Some(Vec::new()))?,
         release: release?,
         service,
+        jobs,
         version,
         schema,
         credential,

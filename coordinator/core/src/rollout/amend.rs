@@ -69,6 +69,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
                     && rollout.is_done(step.id)
                     && !step.schema_may_stay()
             }),
+        no_wait_for_timers: !rollout.plan.waits_for_jobs(),
         nothing_ahead: !rollout.plan.steps.iter().any(|step| step.action.is_copy_ahead()),
     }
 }
@@ -184,7 +185,8 @@ fn still_stands(was: &Action, is: &Action) -> bool {
             BalancerServer { wait: b.wait, ..a.clone() } == *b
         }
         (
-            Action::StopService(_)
+            Action::WaitForJobs(_)
+            | Action::StopService(_)
             | Action::StartService(_)
             | Action::Prove(_)
             | Action::Run(_)

@@ -149,6 +149,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     inputs.extend(super::files::inputs(state, rollout, step));
     inputs.extend(super::other_writes::inputs(state, rollout, step));
     inputs.extend(super::old_processes::input(rollout, step));
+    inputs.extend(super::jobs::input(rollout, step));
     inputs.extend(super::keeping::input(state, rollout, step));
     inputs.extend(super::kept_rows::input(state, rollout, step));
     inputs

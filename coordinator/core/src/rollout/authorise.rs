@@ -105,6 +105,7 @@ fn expected(
     let request = amended.map_or(plan, |rollout| &rollout.plan);
     let mut facts = bound_facts(state, request);
     // Such a plan is only stricter, and 0.3.0 may have made it.
+    facts.no_wait_for_timers = !plan.waits_for_jobs();
     facts.schema_must_change = !plan.steps.iter().any(plan::Step::schema_may_stay);
     if let Some(rollout) = amended {
         facts = as_planned(rollout, &Observed { databases: now.databases.clone(), ..facts });

@@ -82,6 +82,7 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
     let excluded =
         rollout.excluded_unasked().map(|member| format!("{member} did not answer, and was excluded."));
     let data = [data(rollout)].into_iter().chain(super::files::not_restored(rollout));
+    let data = data.chain(super::jobs::cut_off_text(rollout));
     Some(
         Vec::from_iter([result].into_iter().chain(aside).chain(excluded).chain(data).chain([users]))
             .join(" "),

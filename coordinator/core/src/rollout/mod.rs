@@ -30,6 +30,7 @@ mod halt;
 pub mod health;
 pub mod health_url;
 pub mod hold;
+pub mod jobs;
 pub mod keeping;
 pub mod kept_rows;
 mod kind;

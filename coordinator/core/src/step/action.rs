@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 pub use super::command::{CommandSpec, OnAgentLoss};
 pub use super::{
+    jobs::Jobs,
     kind::ActionKind,
     probe::{Https, Probe},
     setting::{BuiltInSetting, Setting},
@@ -78,6 +79,8 @@ pub enum Action {
     KeepSetting(Setting),
     /// Remove a directory that an earlier rollout made and nobody needs any more.
     CleanUp(CleanUp),
+    /// Before the outage, wait for a moment in which a member runs no job. Changes nothing.
+    WaitForJobs(ServiceAction),
 }
 
 impl Action {
@@ -167,6 +170,8 @@ pub struct ServiceAction {
     pub service: ServiceSpec,
     /// Version it shall have when started.
     pub version: Version,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<Box<Jobs>>,
 }
 
 /// How an application's process is started, stopped and looked at.

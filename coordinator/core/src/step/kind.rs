@@ -205,9 +205,25 @@ kinds! {
         limits: of(HOUR, 24 * HOUR, 10_000),
         needs: Vec::new(),
     }
+    WaitForJobs(step) = "wait-for-jobs" {
+        by: Member, placed_by: Planner, after_recovery: Never, fencing: Unseen, repeatable: true,
+        // The planner adds the wait itself.
+        limits: of(MINUTE, 10 * MINUTE, 500),
+        needs: step.jobs.iter().flat_map(|jobs| jobs.commands()).flat_map(command).collect(),
+    }
 }
 
 impl ActionKind {
+    /// The kind that an agent's policy must allow for it. Waiting for jobs is a part of the stop.
+    pub const fn allowed_as(self) -> Self {
+        if matches!(self, Self::WaitForJobs) { Self::StopService } else { self }
+    }
+
+    /// The kinds that policies name and agents announce. Every release can read those.
+    pub fn in_policies() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|kind| kind.allowed_as() == *kind)
+    }
+
     pub const fn is_about_setting(self) -> bool {
         matches!(self, ActionKind::ChangeSetting | ActionKind::RestoreSetting | ActionKind::KeepSetting)
     }

@@ -7,6 +7,7 @@ pub mod action;
 pub mod assembly;
 mod command;
 pub mod fingerprint;
+pub mod jobs;
 mod kind;
 pub mod limits;
 mod precondition;

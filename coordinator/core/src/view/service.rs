@@ -124,7 +124,7 @@ pub fn member(rollout: &RolloutView, seen: Observation<'_>) -> Service {
         _ if is_stopping(rollout, seen.name) => Service::Stopping,
         _ if balancer == "out" => Service::Drained,
         _ if seen.silence.is_some_and(|silence| silence > SILENT_MS) => Service::Unknown,
-        _ if seen.health.is_some_and(|health| health.state.is_failure()) => Service::Unhealthy,
+        _ if seen.health.is_some_and(Health::fails_users) => Service::Unhealthy,
         "started" => Service::Starting,
         _ => Service::Serving,
     }

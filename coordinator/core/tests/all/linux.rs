@@ -48,7 +48,7 @@ fn is_assigned(group: &Group, is: impl Fn(&Step) -> bool) -> bool {
     group.assignments().iter().any(|assignment| is(&assignment.step))
 }
 
-fn run_to(group: &mut Group, is: impl Fn(&Step) -> bool) {
+pub fn run_to(group: &mut Group, is: impl Fn(&Step) -> bool) {
     for _ in 0..100 {
         group.lead();
         if is_assigned(group, &is) {

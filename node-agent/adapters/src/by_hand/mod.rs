@@ -47,8 +47,17 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
         Action::MaintenanceOff(server) => {
             balancer::answer(&plan.targets, server, captured.unwrap_or("maint"))
         }
-        Action::StopService(service) => service::stop(plan, service),
-        Action::StartService(service) => service::start(plan, service, captured),
+        Action::WaitForJobs(service) => service::jobs(plan, service),
+        Action::StopService(service) => {
+            let before = service.jobs.iter().flat_map(|jobs| &jobs.before_stop);
+            before.map(|command| shell::command(plan, command)).chain(service::stop(plan, service)).collect()
+        }
+        Action::StartService(service) => {
+            let after = service.jobs.iter().flat_map(|jobs| &jobs.after_start);
+            let after =
+                after.map(|command| format!("{}   # once it is healthy", shell::command(plan, command)));
+            service::start(plan, service, captured).into_iter().chain(after).collect()
+        }
         Action::ProveNoWriters(act) => database::sessions(plan, &act.database),
         Action::Backup(act) | Action::ProveBackup(act) => database::backup(plan, act),
         Action::LockOut(act) => database::lock_out(plan, &act.database),

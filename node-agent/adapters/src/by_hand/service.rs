@@ -1,6 +1,6 @@
 //! The application itself.
 
-use super::shell;
+use super::{database, shell};
 use crate::windows::application::{ApplicationPart, parts};
 use lockkeeper_core::{
     compose::UP,
@@ -9,6 +9,19 @@ use lockkeeper_core::{
         action::{CommandSpec, ServiceAction, ServiceSpec},
     },
 };
+
+pub fn jobs(plan: &Plan, action: &ServiceAction) -> Vec<String> {
+    let mut lines = vec!["# wait until no job is running, also none that a timer has started".to_owned()];
+    if let Some(jobs) = &action.jobs {
+        let databases = plan.targets.databases.keys().filter(|_| !jobs.query.is_empty());
+        lines
+            .extend(databases.map(|name| format!("{}   # expect 0", database::ask(plan, name, &jobs.query))));
+        lines.extend(
+            jobs.command.iter().map(|list| format!("{}   # expect nothing", shell::command(plan, list))),
+        );
+    }
+    lines
+}
 
 pub fn stop(plan: &Plan, action: &ServiceAction) -> Vec<String> {
     match &action.service {

@@ -2,6 +2,7 @@
 
 pub(crate) mod clients;
 pub(crate) mod config;
+pub(crate) mod exits;
 pub mod services;
 
 use crate::spawn::{Tool, blocking::unit_mark};
@@ -86,6 +87,8 @@ fn container(found: &Value) -> Container {
         restart: Some(text(&host["RestartPolicy"]["Name"]))
             .filter(|name| !name.is_empty())
             .unwrap_or("no".to_owned()),
+        restarts: found["RestartCount"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or_default(),
+        exit_code: found["State"]["ExitCode"].as_i64().unwrap_or_default(),
         pid: found["State"]["Pid"].as_u64().and_then(|pid| pid.try_into().ok()).unwrap_or_default(),
         environment: crate::systemd::environment::assignments(items(&config["Env"]).map(text).collect()),
         command: items(&config["Cmd"]).map(text).collect(),

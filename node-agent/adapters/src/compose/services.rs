@@ -47,9 +47,13 @@ fn state_of(project: &Project, all: &[Container], wanted: Wanted) -> ServiceStat
             .join(", ");
     let may_start =
         |one: &&Container| wanted == Wanted::Stopped && one.state == "exited" && one.restart == "always";
+    // Whether one that is restarted works, only its exits tell.
+    let goes_on = |one: &Container| {
+        one.runs() || (one.state == "restarting" && (one.service() != project.main() || one.exit_code == 0))
+    };
     if seen.iter().all(|one| one.is_stopped() && !may_start(one)) {
         ServiceState::Stopped { evidence }
-    } else if missing.is_empty() && seen.iter().all(|one| one.runs() && !one.is_one_off) {
+    } else if missing.is_empty() && seen.iter().all(|one| goes_on(one) && !one.is_one_off) {
         let main = own.iter().find(|one| one.service() == project.main());
         ServiceState::Running {
             version: main.and_then(|one| Some(tagged(&one.image)?.1.to_owned())),
@@ -80,6 +84,16 @@ pub(crate) async fn stop(project: &Project, wait: Millis) -> Result<(), String> 
             .await?;
     }
     Ok(())
+}
+
+/// After a stop: the services besides the first that did not end in time, and were killed.
+pub(crate) async fn killed(project: &Project) -> Vec<String> {
+    /// The status after SIGKILL.
+    const KILLED: i64 = 137;
+    let own =
+        if project.services.len() > 1 { of_services(project).await.unwrap_or_default() } else { Vec::new() };
+    let killed = own.iter().filter(|one| one.exit_code == KILLED && one.service() != project.main());
+    killed.map(|one| one.service().to_owned()).collect()
 }
 
 /// `docker compose up` for these services, which keep the number of their containers.
@@ -203,7 +217,9 @@ mod tests {
             [Wanted::All, Wanted::Main].map(|wanted| seen(std::slice::from_ref(&web), wanted)),
             ["partly", "1"]
         );
-        assert_eq!(seen(&[container("web", "restarting", "always")], Wanted::Main), "partly");
+        let crashed = |service| Container { exit_code: 1, ..container(service, "restarting", "always") };
+        assert_eq!(seen(&[crashed("web")], Wanted::Main), "partly");
+        assert_eq!(seen(&[web.clone(), crashed("job")], Wanted::All), "1");
         for (state, restart, wanted) in
             [("exited", "always", "partly"), ("exited", "no", "stopped"), ("created", "always", "stopped")]
         {

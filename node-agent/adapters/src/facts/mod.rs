@@ -163,7 +163,7 @@ impl Inspector {
             facts.output = self.trial_output(offset);
         }
         if let Some(health) = &query.health {
-            facts.health = Some(self.steps.health(health).await);
+            facts.health = Some(self.steps.health(health, query.exits).await);
         }
         facts.responses = crate::balancer::steps::responses::count(&query.responses).await;
         facts.usage = Box::pin(self.usage(&query.usage)).await;

@@ -69,7 +69,7 @@ impl Beside {
                 composed::stop(project, *wait).await.map_err(super::compose_failed)
             }
             ServiceSpec::Systemd { units, wait, .. } => {
-                self.settings.units(units.clone(), *wait, None).stop().await.map(drop)
+                self.settings.units(units.clone(), *wait, None).stop().await
             }
         }
     }
@@ -151,6 +151,7 @@ pub(super) mod tests {
                     log: String::new(),
                 },
                 version: Version::new("1.0".to_owned()).unwrap(),
+                jobs: None,
             },
             databases: BTreeMap::new(),
         };

@@ -1,10 +1,10 @@
 //! Whether this host's application runs, answers, and is the release that it should be.
 
-use super::{beside::Beside, serving::answer};
+use super::{beside::Beside, exits::allowing_restarts, serving::answer};
 use crate::{HostCode, probe::release, service_state::ServiceState, steps::Steps};
 use lockkeeper_agent::host::{Failure, Work};
 use lockkeeper_core::{
-    observe::{ExpectedService, Health, HealthQuery, HealthState},
+    observe::{ExitVerdict, ExitWatch, ExpectedService, Health, HealthQuery, HealthState},
     plan::action::{Probe, ServiceSpec},
     version::Version,
 };
@@ -14,7 +14,7 @@ use std::time::Duration;
 const HEALTH_WITHIN: Duration = Duration::from_secs(32);
 
 impl Steps {
-    pub(crate) async fn health(&self, query: &HealthQuery) -> Health {
+    pub(crate) async fn health(&self, query: &HealthQuery, exits: Option<ExitWatch>) -> Health {
         let HealthQuery { expected, probes, databases } = query;
         let found = |state, text| Health { state, text, ..Health::default() };
         let beside = Beside {
@@ -38,7 +38,7 @@ impl Steps {
                 }
                 ServiceState::Unknown { .. } | ServiceState::Running { .. } => None,
             };
-            if let Err(why) = answer(probes, &beside).await {
+            if let Err(why) = answer(&allowing_restarts(probes, &expected.service.service), &beside).await {
                 return found(HealthState::Failing, why);
             }
             let running = if started_as.is_some() { started_as } else { running(expected, probes).await };
@@ -53,7 +53,18 @@ impl Steps {
                 format!("its health checks did not finish within {} s", HEALTH_WITHIN.as_secs()),
             )
         };
-        tokio::time::timeout(HEALTH_WITHIN, check).await.unwrap_or_else(late)
+        let verdict = async {
+            let verdict = self.exit_verdict(&expected.service.service, exits?);
+            tokio::time::timeout(HEALTH_WITHIN, verdict).await.ok()?
+        };
+        let (health, verdict) = tokio::join!(tokio::time::timeout(HEALTH_WITHIN, check), Box::pin(verdict));
+        let health = health.unwrap_or_else(late);
+        let (state, text) = match verdict.filter(|_| health.state == HealthState::Healthy) {
+            Some(ExitVerdict::Failing(text)) => (HealthState::Failing, text),
+            Some(ExitVerdict::Doubtful(text)) => (HealthState::Unknown, text),
+            None => return health,
+        };
+        Health { state, text, answers: true, ..health }
     }
 
     /// What ends the health check after a start, whatever its probes say. `passed` are those, once they have passed.

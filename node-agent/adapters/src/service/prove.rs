@@ -1,6 +1,9 @@
 //! Prove as a step: the effect only marks where logs stand, all the looking is the post-check.
 
-use super::process::ProcessService;
+use super::{
+    exits::{allowing_restarts, never_stays_up},
+    process::ProcessService,
+};
 use crate::{
     probe::{
         Surroundings,
@@ -73,7 +76,11 @@ impl Steps {
         let mut progress = self.take_progress(&attempt.name);
         let settle = if work.inputs.contains_key(SETTLES_LATER) { Millis(0) } else { step.settle };
         let pace = SettlePace { settle, interval: step.interval };
-        let finding = pursue(&first_start.asked(&step.probes), pace, &around, &mut progress).await;
+        let mut probes = first_start.asked(&step.probes);
+        if let Some(expected) = &work.expected {
+            probes = allowing_restarts(&probes, &expected.service.service);
+        }
+        let finding = pursue(&probes, pace, &around, &mut progress).await;
         let passed = matches!(finding, Finding::Settled(_)).then_some(step.probes.as_slice());
         if matches!(first_start, super::stay::FirstStart::Gone)
             && !matches!(finding, Finding::Never(_))
@@ -87,6 +94,7 @@ impl Steps {
                     let mut lines = vec![evidence];
                     lines.extend(super::pages::pass(work, &step.probes).await?);
                     lines.extend(Some(self.start_held_back(work).await?).filter(|told| !told.is_empty()));
+                    lines.extend(self.after_start(work).await?.lines().map(str::to_owned));
                     Ok(attempt.done(lines.join("\n"))?)
                 };
                 Box::pin(finished).await.map_or_else(Postcheck::Refuted, Postcheck::Proven)
@@ -94,6 +102,13 @@ impl Steps {
             Finding::NotYet(why) => {
                 let waited = Millis(progress.age().0.saturating_sub(settle.0));
                 if let Some(failure) = first_start.unfit(waited, &why) {
+                    return Postcheck::Refuted(failure);
+                }
+                // Only a worker may exit on purpose, and `probes` differ only for one.
+                if let Some(expected) = work.expected.as_ref().filter(|_| probes == step.probes)
+                    && let Some(failure) =
+                        Box::pin(never_stays_up(&expected.service.service, progress.age())).await
+                {
                     return Postcheck::Refuted(failure);
                 }
                 self.put_progress(&attempt.name, progress);

@@ -1,7 +1,7 @@
 //! Whether this host's application serves now, as a rollout would have to prove it: a wrong letter in that proof is to be found
 //! while users are served.
 
-use super::beside::Beside;
+use super::{beside::Beside, exits::allowing_restarts};
 use crate::{
     probe::{
         Surroundings,
@@ -63,7 +63,10 @@ impl Steps {
             ),
             // It could not be stopped either.
             ServiceState::Unknown { code, why } => proof(Err(code.failure(why).to_string()), false),
-            ServiceState::Running { .. } => proof(answer(&application.ready, &beside).await, false),
+            ServiceState::Running { .. } => {
+                let ready = allowing_restarts(&application.ready, &application.service.service);
+                proof(answer(&ready, &beside).await, false)
+            }
         }
     }
 }
@@ -128,7 +131,7 @@ mod tests {
             };
             let version = Version::new("1.0".to_owned()).unwrap();
             let query = ApplicationQuery {
-                service: ServiceAction { member: member.clone(), service, version },
+                service: ServiceAction { member: member.clone(), service, version, jobs: None },
                 ready: vec![ready],
                 settings: BTreeMap::new(),
             };

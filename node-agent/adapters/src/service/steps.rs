@@ -136,43 +136,48 @@ impl Steps {
         started: &(dyn Fn(Unit) + Send + Sync),
     ) -> Result<String, Failure> {
         let untouched = self.is_untouched(work)?;
-        self.note_stopped(work, &action.service)?;
         if self.end_first_start().await?
             && matches!(self.state(work, action).await?, ServiceState::Stopped { .. })
         {
+            self.note_stopped(work, &action.service)?;
             return Ok("its first start was stopped".to_owned());
         }
-        match &action.service {
+        self.count_exits_anew(work, &action.service).await;
+        let before = Box::pin(self.finish_jobs(work, action)).await?;
+        self.note_stopped(work, &action.service)?;
+        let told = match &action.service {
             ServiceSpec::Process { stop_wait, .. } => {
                 let ended = self.process_service(action).stop((*stop_wait).into()).await?;
-                Ok(match ended {
+                match ended {
                     Ended::WasGone => "nothing was running".to_owned(),
                     Ended::Terminated => "it exited after SIGTERM".to_owned(),
                     Ended::Killed => {
                         format!("it did not exit within {stop_wait} after SIGTERM and was killed")
                     }
-                })
+                }
             }
             ServiceSpec::Command { stop, .. } => {
                 let job = Job::of_site(&self.filled(work, stop)?, Vec::new());
-                let others = match self.units_behind(work, &action.service).await {
-                    Some(units) => units.before_stop().await?,
-                    None => String::new(),
-                };
                 let result = self.units.run(&self.attempt(work).name, job, started).await?;
                 if untouched && matches!(result.end, End::NotStarted(_)) {
                     self.note_left(work, &action.service)?;
                 }
-                Ok((others + &self.check_service_result(work, action, &result).await?).trim_end().to_owned())
+                self.check_service_result(work, action, &result).await?
             }
             ServiceSpec::Systemd { units, wait, .. } => {
-                self.settings.units(units.clone(), *wait, Some(work.rollout)).stop().await
+                let units = self.settings.units(units.clone(), *wait, Some(work.rollout));
+                units.stop_own().await?;
+                self.note_killed(work, units.killed().await);
+                String::new()
             }
-            ServiceSpec::Windows(service) => application::stop(service).await.map(|()| String::new()),
+            ServiceSpec::Windows(service) => application::stop(service).await.map(|()| String::new())?,
             ServiceSpec::Compose { project, wait } => {
-                composed::stop(project, *wait).await.map(|()| String::new()).map_err(super::compose_failed)
+                composed::stop(project, *wait).await.map_err(super::compose_failed)?;
+                self.note_killed(work, composed::killed(project).await);
+                String::new()
             }
-        }
+        };
+        Ok((before + &told).trim_end().to_owned())
     }
 
     pub(crate) async fn prove_stopped(
@@ -310,6 +315,19 @@ impl Steps {
     }
 
     pub(crate) async fn start_service(
+        &self,
+        work: &Work,
+        action: &ServiceAction,
+        started: &(dyn Fn(Unit) + Send + Sync),
+    ) -> Result<String, Failure> {
+        // What runs is stopped first, and that may be logged as a failure.
+        self.count_exits_anew(work, &action.service).await;
+        let told = Box::pin(self.start(work, action, started)).await;
+        self.count_exits_anew(work, &action.service).await;
+        told
+    }
+
+    async fn start(
         &self,
         work: &Work,
         action: &ServiceAction,

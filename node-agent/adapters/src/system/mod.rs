@@ -60,6 +60,9 @@ impl SystemHost {
     /// What later decisions need to know of this host.
     async fn add_observations(&self, work: &Work, done: &mut Done) {
         Box::pin(self.steps.note_migration_files(work, done)).await;
+        if matches!(work.action, Action::WaitForJobs(_) | Action::StopService(_)) {
+            self.steps.report_jobs(work, done);
+        }
         match &work.action {
             Action::StageRelease(_) => Box::pin(pages::note(work, &self.steps.settings.member, done)).await,
             Action::StopService(action) if self.steps.boots_unguarded(work, &action.service).await => {
@@ -111,7 +114,7 @@ impl Host for SystemHost {
             Action::MaintenanceOff(server) => balancer::looked(answer::look_off(work, server).await),
             Action::ChangeSetting(step) => looked(host.look_changed(work, step).await),
             Action::RestoreSetting(step) => looked(host.look_restored(work, step).await),
-            Action::KeepSetting(_) => Precheck::Ready { captured: String::new() },
+            Action::KeepSetting(_) | Action::WaitForJobs(_) => Precheck::Ready { captured: String::new() },
             Action::StopService(action) => looked(host.look_stopped(work, action).await),
             Action::StartService(action) => looked(host.look_started(work, action).await),
             Action::Prove(step) => host.look_for_proof(work, step).await,
@@ -183,6 +186,7 @@ impl Host for SystemHost {
                 host.write_setting(work, step, setting::before(work, step), started).await
             }
             Action::KeepSetting(_) => Ok(()),
+            Action::WaitForJobs(action) => attempt.noting(Box::pin(host.wait_for_jobs(work, action))).await,
             Action::StopService(action) => attempt.noting(host.stop_service(work, action, started)).await,
             Action::StartService(action) => {
                 host.settle_migration_files(work).await?;
@@ -297,6 +301,7 @@ impl Host for SystemHost {
                 proven(host.prove_setting(work, step, setting::before(work, step)).await)
             }
             Action::KeepSetting(step) => Postcheck::Proven(host.kept(work, step).await),
+            Action::WaitForJobs(_) => proven(host.jobs_awaited(work)),
             Action::StopService(action) => proven(host.prove_stopped(work, action).await),
             Action::StartService(action) => proven(host.prove_started(work, action).await),
             Action::Prove(step) => host.prove(work, step).await,

@@ -5,6 +5,7 @@ use super::{
     is_guard,
 };
 use lockkeeper_agent::host::Failure;
+pub(super) use lockkeeper_core::step::jobs::is_scheduler;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A unit's stop stops these, and most of them would start it.
@@ -16,11 +17,6 @@ pub(super) fn is_off(unit: &Properties) -> bool {
 
 fn is_running_job(unit: &Properties) -> bool {
     unit.text("Type") == "oneshot" && unit.text("ActiveState") == "activating"
-}
-
-/// Whether it starts another unit when a time or a file comes.
-pub(super) fn is_scheduler(unit: &str) -> bool {
-    unit.ends_with(".timer") || unit.ends_with(".path")
 }
 
 /// The units around an application's own.

@@ -2,6 +2,7 @@
 
 mod ask;
 pub(crate) mod environment;
+pub(crate) mod exits;
 mod graph;
 #[cfg(unix)]
 pub(crate) mod inventory;

@@ -1,5 +1,5 @@
-//! An application that is several units of systemd. It runs if all are active. It is stopped if none is, nor a job of its timers,
-//! and if no socket, timer or path can start it.
+//! An application that is several units of systemd. It runs if all are active or being restarted. It is stopped if none is, nor a
+//! job of its timers, and if no socket, timer or path can start it.
 
 use super::{
     ask::{ASK_WITHIN, Properties, show, systemctl},
@@ -18,7 +18,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 const POLL: Duration = Duration::from_millis(200);
 
 async fn loaded(units: &[String]) -> Result<Vec<Properties>, Failure> {
-    let shown = show(units, "ActiveState,Triggers,TriggeredBy").await?;
+    let shown = show(units, "ActiveState,SubState,Result,Restart,NRestarts,Triggers,TriggeredBy").await?;
     for (nth, unit) in units.iter().enumerate() {
         match shown.get(nth).map_or("unknown", |unit| unit.text("LoadState")) {
             "loaded" => {}
@@ -34,13 +34,30 @@ async fn running(units: &[String]) -> Result<Vec<String>, Failure> {
     Ok(shown.iter().filter(|unit| !is_off(unit)).map(|unit| unit.text("Id").to_owned()).collect())
 }
 
+/// Whether it runs, or systemd is restarting it. Only its [exits](super::exits) tell whether such a unit works. The first service
+/// must have ended well, so that a release which crashes when it starts is noticed at once.
+fn goes_on(unit: &Properties, is_first: bool) -> bool {
+    let is_restarted = match unit.text("ActiveState") {
+        "active" | "reloading" => return true,
+        "activating" => {
+            unit.text("SubState").starts_with("auto-restart") || !["", "0"].contains(&unit.text("NRestarts"))
+        }
+        "deactivating" => !["", "no"].contains(&unit.text("Restart")),
+        _ => false,
+    };
+    is_restarted
+        && (!is_first
+            || (unit.text("Result") == "success" && unit.text("SubState").starts_with("auto-restart")))
+}
+
 pub async fn state(units: &[String]) -> ServiceState {
     let seen = async {
         let own = loaded(units).await?;
         let states =
             units.iter().zip(&own).map(|(name, unit)| format!("{name} is {}", unit.text("ActiveState")));
         let evidence = states.collect::<Vec<_>>().join(", ");
-        if own.iter().all(|unit| ["active", "reloading"].contains(&unit.text("ActiveState"))) {
+        let first = own.iter().position(|unit| unit.text("Id").ends_with(".service"));
+        if own.iter().enumerate().all(|(nth, unit)| goes_on(unit, Some(nth) == first)) {
             return Ok(ServiceState::Running { version: None, evidence });
         }
         if !own.iter().all(is_off) {
@@ -99,8 +116,18 @@ impl Units {
         Ok(empty)
     }
 
-    /// Records what runs, stops the timers, lets running jobs finish, then stops the sockets. Returns lines for people.
-    pub async fn before_stop(&self) -> Result<String, Failure> {
+    /// The jobs of timers that run now.
+    pub async fn running_jobs(&self) -> Result<Vec<String>, Failure> {
+        running(&Graph::around(&loaded(&self.names).await?).await?.jobs).await
+    }
+
+    /// Records what runs, stops the timers, gives their running jobs `wait` to finish, then stops those and the sockets. Jobs that are
+    /// `overdue` are not waited for. Returns lines for people, and the jobs that had not finished.
+    pub async fn before_stop(
+        &self,
+        wait: Millis,
+        overdue: &BTreeSet<String>,
+    ) -> Result<(String, Vec<String>), Failure> {
         let own = loaded(&self.names).await?;
         let (graph, earlier) = (Graph::around(&own).await?, self.recorded()?);
         let mut units = graph.running;
@@ -109,7 +136,7 @@ impl Units {
             units.extend(earlier.units);
         }
         let others = Vec::from_iter(units.iter().map(String::as_str)).join(", ");
-        let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}.\n") };
+        let told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}.\n") };
         write_json(
             &self.record,
             &Stopped { rollout: self.rollout, units, incomplete: earlier.incomplete, held_back: Vec::new() },
@@ -118,21 +145,36 @@ impl Units {
         let (schedulers, sockets): (Vec<_>, Vec<_>) =
             graph.triggers.into_iter().partition(|unit| is_scheduler(unit));
         systemctl(&["stop"], &schedulers, self.wait).await?;
-        let finished = tokio::time::timeout(self.wait.into(), async {
-            while running(&graph.jobs).await.is_ok_and(|jobs| !jobs.is_empty()) {
+        let awaited = Vec::from_iter(graph.jobs.iter().filter(|job| !overdue.contains(*job)).cloned());
+        let finished = async {
+            while running(&awaited).await.is_ok_and(|jobs| !jobs.is_empty()) {
                 tokio::time::sleep(POLL).await;
             }
-        });
-        if finished.await.is_err() {
-            told += &format!("{} was stopped after {}, unfinished.\n", graph.jobs.join(" or "), self.wait);
-        }
-        systemctl(&["stop"], &[sockets, graph.jobs].concat(), self.wait).await.map(|_| told)
+        };
+        let _read_below = tokio::time::timeout(wait.into(), finished).await;
+        let unfinished = running(&graph.jobs).await?;
+        systemctl(&["stop"], &[sockets, graph.jobs].concat(), self.wait).await.map(|_| (told, unfinished))
     }
 
-    /// Stops them and all that could start them. systemd stops their dependents.
-    pub async fn stop(&self) -> Result<String, Failure> {
-        let told = self.before_stop().await?;
-        systemctl(&["stop"], &self.names, self.wait).await.map(|_| told.trim_end().to_owned())
+    /// Stops the application's own units, after [`Self::before_stop`]. systemd stops their dependents.
+    pub async fn stop_own(&self) -> Result<(), Failure> {
+        systemctl(&["stop"], &self.names, self.wait).await.map(drop)
+    }
+
+    /// Stops them and all that could start them.
+    pub async fn stop(&self) -> Result<(), Failure> {
+        self.before_stop(self.wait, &BTreeSet::new()).await?;
+        self.stop_own().await
+    }
+
+    /// After a stop: the services that did not end in time, and were killed.
+    pub async fn killed(&self) -> Vec<String> {
+        let shown = show(&self.names, "Result").await.unwrap_or_default();
+        shown
+            .iter()
+            .filter(|unit| unit.text("Result") == "timeout")
+            .map(|unit| unit.text("Id").to_owned())
+            .collect()
     }
 
     /// The recorded units that are off. One that the new release has removed is left out.

@@ -26,7 +26,12 @@ fn process(root: &Path, text: &str) -> ServiceAction {
 }
 
 fn service(service: ServiceSpec) -> ServiceAction {
-    ServiceAction { member: super::support::member(), service, version: Version::new("2.0").unwrap() }
+    ServiceAction {
+        member: super::support::member(),
+        service,
+        version: Version::new("2.0").unwrap(),
+        jobs: None,
+    }
 }
 
 fn start(action: &ServiceAction) -> Work {

@@ -72,7 +72,8 @@ fn service_work(bed: &Bed, step: u32, action: fn(ServiceAction) -> Action) -> Wo
         status: script(&format!("test -e {runs} || exit 3")),
         log: String::new(),
     };
-    let action = action(ServiceAction { member: member(), service, version: Version::new("2").unwrap() });
+    let action =
+        action(ServiceAction { member: member(), service, version: Version::new("2").unwrap(), jobs: None });
     bed.work(step, 20, action)
 }
 

@@ -73,7 +73,8 @@ fn active() -> String {
 }
 
 fn steps(service: ServiceSpec) -> (Work, Work) {
-    let action = ServiceAction { member: member(), service, version: Version::new("1.0").unwrap() };
+    let action =
+        ServiceAction { member: member(), service, version: Version::new("1.0").unwrap(), jobs: None };
     (
         work(Action::StopService(action.clone())),
         Work { step: StepId(2), ..work(Action::StartService(action)) },

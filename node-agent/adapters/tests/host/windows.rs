@@ -49,7 +49,7 @@ fn server(root: &Path) -> ServiceAction {
         log: String::new(),
     };
     let version = Version::new("2.0").unwrap();
-    ServiceAction { member: member(), service: ServiceSpec::Windows(service), version }
+    ServiceAction { member: member(), service: ServiceSpec::Windows(service), version, jobs: None }
 }
 
 fn start(action: &ServiceAction) -> Work {

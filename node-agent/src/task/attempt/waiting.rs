@@ -9,15 +9,16 @@ use crate::{
         machine::{AttemptEvent, AttemptStage},
     },
 };
-use lockkeeper_core::{rollout::Word, time::Millis};
+use lockkeeper_core::{plan::ActionKind, rollout::Word, time::Millis};
 use std::sync::{PoisonError, atomic::Ordering};
 
 impl RunningAttempt {
     /// The hard deadline, or word that it is no longer wanted while it can be given back.
     pub(super) async fn interruption(&self, stage: &AttemptStage) -> Result<AttemptEvent, TaskError> {
         let started = self.known().started || matches!(stage, AttemptStage::Adopt(_));
-        // It may take days, and an abort would wait for it.
-        let gives_way = self.assignment().step.action.is_copy_ahead();
+        // These may take hours, and an abort would wait for them.
+        let action = self.assignment().step.action.clone();
+        let gives_way = action.is_copy_ahead() || action.kind() == ActionKind::WaitForJobs;
         tokio::select! {
             biased;
             () = self.expiry() => Ok(AttemptEvent::Expired),

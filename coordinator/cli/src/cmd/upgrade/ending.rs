@@ -5,8 +5,8 @@ use crate::{
     render::{moment::Moment, visible},
 };
 use lockkeeper_core::{
-    ids::RolloutId,
-    rollout::hold::HoldFigures,
+    ids::{MemberName, RolloutId},
+    rollout::{hold::HoldFigures, jobs::RunningJobs},
     version::Version,
     view::{
         FailureView, RolloutState, StatusView, picture,
@@ -65,6 +65,8 @@ pub(super) struct Ending {
     hold: Option<HoldFigures>,
     /// The members that it went on without, each with how to bring it back.
     without: BTreeMap<String, String>,
+    /// By member, the jobs that a stop has ended unfinished.
+    cut_off: BTreeMap<MemberName, RunningJobs>,
     closing: Option<String>,
     client_wait: Option<lockkeeper_core::plan::ClientWait>,
     #[serde(skip)]
@@ -96,6 +98,7 @@ impl Ending {
             hold,
             client_wait: None,
             without: BTreeMap::new(),
+            cut_off: BTreeMap::new(),
             closing: None,
             exit,
             text,
@@ -168,6 +171,7 @@ impl Ending {
             hold,
             client_wait: rollout.client_wait,
             without,
+            cut_off: rollout.cut_off.clone(),
             closing,
             exit,
             text,

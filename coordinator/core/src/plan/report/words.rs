@@ -32,8 +32,21 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::SwitchRelease(switch) => format!("switch to {}", switch.version),
         Action::Drain(_) => "drain connections, disable in balancer".to_owned(),
         Action::Admit(server) => format!("enable in balancer {}", server.balancer),
-        Action::StopService(_) => "stop".to_owned(),
-        Action::StartService(start) => format!("start {}", start.version),
+        Action::WaitForJobs(member) => {
+            format!("wait up to {} for running jobs", member.job_wait().unwrap_or_default())
+        }
+        Action::StopService(stop) => {
+            let before = stop.jobs.as_ref().and_then(|jobs| jobs.before_stop.as_ref()?.argv.first());
+            let wait =
+                stop.jobs.as_ref().map(|jobs| format!(" once its jobs have ended, or after {}", jobs.wait));
+            let before = before.map(|program| format!("run {program}, "));
+            format!("{}stop{}", before.unwrap_or_default(), wait.unwrap_or_default())
+        }
+        Action::StartService(start) => {
+            let after = start.jobs.as_ref().and_then(|jobs| jobs.after_start.as_ref()?.argv.first());
+            let after = after.map(|program| format!(", run {program} once it is healthy"));
+            format!("start {}{}", start.version, after.unwrap_or_default())
+        }
         Action::ProveNoWriters(_) => "verify that no clients are connected".to_owned(),
         Action::Backup(_) => "back up".to_owned(),
         Action::ProveBackup(proof) => {

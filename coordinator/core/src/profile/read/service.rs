@@ -4,7 +4,7 @@ use super::{Context, table_or_empty};
 use crate::{
     document::Section,
     profile::{
-        model::ServiceTemplate,
+        model::{JobsTemplate, ServiceTemplate},
         place::{RuntimeUse, TemplatePosition},
         template::Template,
     },
@@ -86,4 +86,15 @@ fn windows(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
         wait,
         log,
     })
+}
+
+pub(super) fn jobs(table: Section<'_>, context: &Context) -> JobsTemplate {
+    let place = TemplatePosition::PLAIN.of_member().with_versions();
+    let query = context.text_or(&table, "query", "", place);
+    let [command, before_stop, after_start] = ["command", "before_stop", "after_start"]
+        .map(|key| table.get(key).and_then(|item| context.command(&item, place)));
+    let [wait, wait_in_outage] =
+        ["wait", "wait_in_outage"].map(|key| context.text_or(&table, key, "2min", TemplatePosition::PLAIN));
+    table.finish();
+    JobsTemplate { query, command, wait, wait_in_outage, before_stop, after_start }
 }
