@@ -73,6 +73,13 @@ fn every_later_story_keeps_every_invariant_and_ends() {
     }
 }
 
+/// Its rollout is aborted without a member that was never drained, whose agent then returns.
+#[test]
+fn a_member_that_still_gets_users_is_not_stopped_when_its_agent_returns() {
+    let table = table(&light(vec![12_000_318], None), None);
+    assert!(table.failed.is_empty(), "{table}");
+}
+
 /// These seeds come on top of the 3,700.
 #[test]
 fn a_rollback_loses_only_what_its_preview_named() {

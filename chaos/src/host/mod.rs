@@ -402,6 +402,12 @@ impl Host for FakeHost {
             version: version.map(Ok),
             balancers: query.balancers.keys().map(|name| (name.clone(), servers.clone())).collect(),
             databases: query.databases.keys().map(|name| (name.clone(), database.clone())).collect(),
+            locked: query
+                .lockouts
+                .keys()
+                .filter(|_| !cut)
+                .map(|name| (name.clone(), !world.database.open))
+                .collect(),
             rollback: query.rollback.as_ref().map(|query| self.preview(&world, query)),
             ..HostFacts::default()
         }

@@ -140,6 +140,10 @@ impl LeftOut {
                 && let Some((member, _)) = text.split_once(EXCLUDED)
             {
                 self.0.insert(member.to_owned());
+            } else if let Seen::Event { text, .. } = &observation.seen
+                && let Some(member) = text.strip_suffix(" answers again, and is brought back")
+            {
+                self.0.remove(member);
             }
         }
     }

@@ -265,6 +265,7 @@ impl Inside {
             responses: [].into(),
             usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
+            site_look: None,
             after_completion: None,
             balancer_lost: false,
             health: lockkeeper_coordinator::peers::sight::health(&view.state, &self.sightings.view(now)),

@@ -95,6 +95,7 @@ impl Node {
             responses: [].into(),
             usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
+            site_look: None,
             after_completion: None,
             balancer_lost: false,
             health: None,

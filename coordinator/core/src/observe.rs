@@ -133,6 +133,9 @@ pub struct FactsQuery {
     /// Also look for other tools' locks in `databases`.
     #[serde(default)]
     pub locks: bool,
+    /// Databases of which to tell whether they keep the application out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lockouts: BTreeMap<DatabaseName, DatabaseSpec>,
     /// Also tell how this machine is.
     #[serde(default)]
     pub machine: bool,
@@ -259,6 +262,9 @@ pub struct HostFacts {
     /// Locks of other tools by database, if they were asked for; agents of an older build leave them out.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub locks: BTreeMap<DatabaseName, Result<ForeignLocks, String>>,
+    /// The answers to `lockouts`, of the databases that could be read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub locked: BTreeMap<DatabaseName, bool>,
     /// With `locks`: the servers of each database. Agents older than 0.3.0 do not say.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub servers: BTreeMap<DatabaseName, Result<ServerFacts, String>>,
@@ -374,6 +380,9 @@ pub const APPLICATION: &str = "application";
 
 /// The act of a [`Proof`] that says how the backup could be made faster.
 pub const BACKUP_ADVICE: &str = "choose a backup method";
+
+/// The act of a [`Proof`] that names the databases which rollouts have kept on the server.
+pub const KEPT_DATABASES: &str = "list kept databases";
 
 /// The act of a [`Proof`] by which an agent shows that it can copy the files of a database's tables.
 pub const COPY_TABLESPACES: &str = "copy a table's file";

@@ -5,6 +5,7 @@ mod audience;
 mod audit;
 pub mod breakglass;
 mod decisions;
+pub mod end;
 mod halts;
 mod history;
 pub mod lanes;
@@ -195,6 +196,9 @@ pub struct RolloutView {
     /// Why `on_failure` leaves the present halt to an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_automatic_rollback: Option<String>,
+    /// Whether the present halt ends without an operator, at the latest when all agents answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continues: bool,
     /// What users have got since the upgrade or the rollback, while that is counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub responses: Option<crate::rollout::responses::Analysis>,
@@ -414,6 +418,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             Some(crate::rollout::automatic::PolicyStage::Declined(reason)) => Some(reason),
             _ => None,
         },
+        continues: crate::rollout::automatic::ends_halt_by_itself(rollout),
         responses: None,
         closing: None,
         without: without(rollout),

@@ -62,7 +62,7 @@ fn is_about(rollout: &Rollout, cause: &HaltCause, id: u32) -> bool {
             planned.is_some_and(|step| step.grant.as_ref() == Some(database))
         }
         HaltCause::RevertDiffers { key } => planned.is_some_and(|step| step.settles.as_ref() == Some(key)),
-        HaltCause::Recovered { .. } => false,
+        HaltCause::Recovered { .. } | HaltCause::ReopenedByHand { .. } => false,
     }
 }
 

@@ -76,6 +76,7 @@ impl Api {
             responses: crate::peers::sight::responses(state, sightings),
             usage: lockkeeper_core::view::service::usage(sightings),
             rollback_look: None,
+            site_look: None,
             after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, sightings),
             health: crate::peers::sight::health(state, sightings),

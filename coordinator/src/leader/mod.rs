@@ -101,6 +101,7 @@ impl Leader {
         let mut facts = self.facts(reign, &view.state, &leadership.voter_names());
         facts.last_look = last_looks.before(&view.state, &facts);
         facts.rollback_look = last_looks.before_rollback(&view.state, &facts);
+        facts.site_look = last_looks.at_site(&view.state, &facts);
         facts.after_completion = last_looks.after_completion(&view.state, &facts);
         shown.send_replace(Some(facts.clone()));
         let now = facts.now;
@@ -162,6 +163,7 @@ impl Leader {
             responses: crate::peers::sight::responses(state, &seen),
             usage: lockkeeper_core::view::service::usage(&seen),
             rollback_look: None,
+            site_look: None,
             after_completion: None,
             balancer_lost: lockkeeper_core::preflight::drift::balancer_lost(state, &seen),
             health: crate::peers::sight::health(state, &seen),

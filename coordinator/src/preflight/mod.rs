@@ -4,6 +4,7 @@ mod after_completion;
 mod ask;
 pub mod recheck;
 mod rollback_look;
+mod site_look;
 
 pub use ask::examine;
 

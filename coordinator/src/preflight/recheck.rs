@@ -2,7 +2,9 @@
 //!
 //! Decides nothing: the core holds the first step that users notice back until this look has ended well.
 
-use super::{Preflight, after_completion::AfterCompletion, rollback_look::RollbackLook};
+use super::{
+    Preflight, after_completion::AfterCompletion, rollback_look::RollbackLook, site_look::SiteLooks,
+};
 use crate::{
     api::{Api, plans::observed_by},
     limits,
@@ -11,7 +13,7 @@ use futures::future::{BoxFuture, pending};
 use lockkeeper_core::{
     ids::RolloutId,
     plan::Plan,
-    rollout::{Facts, LastLook, State, after_completion::Verdict, puts_users_out},
+    rollout::{Facts, LastLook, State, after_completion::Verdict, puts_users_out, reopened::SiteLook},
     time::{BootTime, Millis},
 };
 use std::sync::Arc;
@@ -31,6 +33,7 @@ pub struct LastLooks {
     asked: Option<BoxFuture<'static, LookResult>>,
     seen: Option<LookResult>,
     rollback: RollbackLook,
+    site: SiteLooks,
     completed: AfterCompletion,
 }
 
@@ -42,6 +45,11 @@ impl LastLooks {
     /// What the hosts say about an automatic rollback. Asks them where that is due.
     pub fn before_rollback(&mut self, state: &State, facts: &Facts) -> Option<LastLook> {
         self.rollback.state(self.api.as_ref()?, state, facts)
+    }
+
+    /// Whether somebody has reopened the site. Asks the hosts where that is due.
+    pub fn at_site(&mut self, state: &State, facts: &Facts) -> Option<SiteLook> {
+        self.site.state(self.api.as_ref()?, state, facts)
     }
 
     /// What follows from errors after a completed upgrade. Asks the hosts where that is due.
@@ -83,6 +91,7 @@ impl LastLooks {
             biased;
             seen = asked => (self.seen, self.asked) = (Some(seen), None),
             () = self.rollback.ended() => {}
+            () = self.site.ended() => {}
             () = self.completed.ended() => {}
         }
     }

@@ -140,6 +140,7 @@ impl Log {
             responses: [].into(),
             usage: lockkeeper_core::observe::Usage::default(),
             rollback_look: None,
+            site_look: None,
             after_completion: None,
             balancer_lost: false,
             health: None,

@@ -16,17 +16,16 @@ use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
     rollout::Word,
     step::release::NOTE,
-    view::{RolloutState, RolloutView, StatusView, StepState},
+    view::{
+        RolloutView, StatusView, StepState,
+        end::{End, PATIENCE},
+    },
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
 
 /// How often the clocks on a live screen move.
 const TICK: Duration = Duration::from_millis(250);
-
-/// After a failed migration the agents still determine what it did to the database. That is worth this wait, since
-/// the operator's choices depend on it.
-const SETTLE_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -61,7 +60,7 @@ pub async fn active(context: &Context, session: &Session, format: Format) -> Res
     }
 }
 
-/// Follows one rollout until it completes, aborts or halts. Views before log index `from` are not believed.
+/// Follows one rollout until it has ended, or cannot go on without an operator. Views before log index `from` are not believed.
 pub async fn follow(
     context: &Context,
     session: &Session,
@@ -75,7 +74,7 @@ pub async fn follow(
 /// How long a rollout is followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
-    /// Until it ends or halts.
+    /// Until it has ended, or cannot go on without an operator.
     End,
     Staged,
 }
@@ -171,7 +170,8 @@ impl Shown {
             }
             Format::Live => {}
         }
-        for note in notes(json) {
+        let waits = view.rollout.as_ref().filter(|_| end.is_none()).and_then(patience);
+        for note in notes(json).into_iter().chain(waits.map(|text| (0, text))) {
             if self.noted.insert(note.clone()) {
                 self.note(&visible::line(&note.1));
             }
@@ -240,21 +240,20 @@ fn notes(json: &str) -> Vec<(u32, String)> {
 
 /// How following ends with this state, if it ends.
 fn ended(rollout: &RolloutView, now: u64) -> Option<Exit> {
-    // Reasons that need an operator come first.
-    let settling = rollout
-        .why
-        .first()
-        .is_some_and(|why| !picture::is_persons(why) && now.abs_diff(why.since.0) < SETTLE_MS);
-    match rollout.state {
-        RolloutState::Aborted | RolloutState::Restored if rollout.automatic_rollback.is_some() => {
-            Some(Exit::Rejected)
-        }
-        RolloutState::Completed | RolloutState::Aborted | RolloutState::Restored => Some(Exit::Done),
-        RolloutState::Halted if !settling && !waits_for(rollout, Word::AutomaticRollback) => {
-            Some(Exit::Halted)
-        }
-        _ => None,
-    }
+    Some(match rollout.end(now)? {
+        End::Completed | End::RolledBack => Exit::Done,
+        End::Failed => Exit::Rejected,
+        End::Halted => Exit::Halted,
+    })
+}
+
+/// What to do in a halt that ends by itself only if an agent returns. The failure screen is shown only at the end.
+fn patience(rollout: &RolloutView) -> Option<String> {
+    let why = rollout.why.first().filter(|why| rollout.continues && picture::is_persons(why))?;
+    Some(format!(
+        "{}. The rollout continues by itself if all agents answer again; waiting up to {PATIENCE}. Otherwise: {}",
+        why.text, why.remedy
+    ))
 }
 
 fn is_staged(rollout: &RolloutView) -> bool {

@@ -52,6 +52,7 @@ pub use diff::{PlanDifference, bound_differences, check_fresh, diff};
 pub use file::read_plan;
 pub(crate) use fill::{eligible, sketch, unfilled};
 pub use hash::{hash, render};
+pub(crate) use observed::SERVES;
 pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven, Servers};
 pub use planner::plan;
 pub use probes::ready_of;

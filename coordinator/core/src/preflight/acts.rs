@@ -7,8 +7,15 @@ use super::{
     Looks, code,
     finding::code_of,
 };
-use crate::{ids::MemberName, observe::APPLICATION};
+use crate::{
+    ids::MemberName,
+    observe::{APPLICATION, BACKUP_ADVICE, KEPT_DATABASES},
+};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Acts that test nothing and only inform, each with its code.
+const SHOWN: [(&str, &str); 2] =
+    [(BACKUP_ADVICE, code::FASTER_BACKUP), (KEPT_DATABASES, code::KEPT_DATABASES)];
 
 /// Who tried an act, and what came of it.
 type Tried<'a> = (&'a MemberName, &'a Result<String, String>);
@@ -23,8 +30,8 @@ pub(super) fn findings(looks: &Looks) -> Vec<Finding> {
         for proof in &facts.proofs {
             match &proof.seen {
                 Ok(text) if proof.warns => drop(warnings.insert((&proof.subject, text))),
-                Ok(text) if proof.act == crate::observe::BACKUP_ADVICE => {
-                    advice.extend([(&proof.subject, text)])
+                Ok(text) if let Some((_, code)) = SHOWN.iter().find(|(act, _)| proof.act == *act) => {
+                    advice.insert((&proof.subject, *code), text);
                 }
                 seen => tried.entry((&proof.subject, &proof.act)).or_default().push((member, seen)),
             }
@@ -37,8 +44,8 @@ pub(super) fn findings(looks: &Looks) -> Vec<Finding> {
         Finding::new(subject, Warning, coded(subject, text, code::ADVISORY), text, "")
     };
     let mut all: Vec<Finding> = warnings.into_iter().map(warning).collect();
-    all.extend(advice.into_iter().map(|(subject, text)| Finding {
-        code: code::FASTER_BACKUP.to_owned(),
+    all.extend(advice.into_iter().map(|((subject, code), text)| Finding {
+        code: code.to_owned(),
         ..Finding::passed(subject.as_str(), text.clone())
     }));
     all.extend(tried.into_iter().flat_map(|(what, by)| who_could(what, &by, Blocked)));

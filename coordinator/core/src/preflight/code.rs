@@ -48,6 +48,8 @@ pub const NOT_ACCEPTED: &str = "LK8026";
 pub const SPACE_UNKNOWN: &str = "LK8029";
 /// Members have different directories where they must share one.
 pub const NOT_SHARED: &str = "LK8030";
+/// No problem: rollouts have kept databases on the server.
+pub const KEPT_DATABASES: &str = "LK8038";
 /// No problem: another backup method would shorten the outage.
 pub const FASTER_BACKUP: &str = "LK8039";
 /// A unit or balancer of the running site is not in the cluster file.

@@ -52,7 +52,7 @@ pub fn summary(findings: &[Finding]) -> String {
     let (passed, mut problems): (Vec<_>, Vec<_>) =
         findings.iter().cloned().partition(|finding| finding.verdict == FindingVerdict::Good);
     problems.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
-    let shown = [super::code::TOPOLOGY, super::code::FASTER_BACKUP];
+    let shown = [super::code::TOPOLOGY, super::code::FASTER_BACKUP, super::code::KEPT_DATABASES];
     problems.extend(passed.iter().filter(|finding| shown.contains(&finding.code.as_str())).cloned());
     let mut subjects: BTreeMap<&str, usize> = BTreeMap::new();
     for finding in &passed {

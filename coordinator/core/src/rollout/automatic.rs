@@ -4,7 +4,7 @@
 //!
 //! | Situation | Action |
 //! |---|---|
-//! | an operator has paused or cancelled, or the recorded state is in doubt | halt |
+//! | an operator has paused, cancelled or [reopened the site](super::reopened), or the recorded state is in doubt | halt |
 //! | * the rollback has stopped a release that served users, and cannot restore | [put it back in service](reinstate) |
 //! | * the silent agent is back | go on |
 //! | * members have failed, another is sound, and half of all are left | [set them aside](aside), and go on |
@@ -26,7 +26,9 @@ use super::{
     apply::{failed_steps, may_regrant},
     aside,
     command::{HaltCause, Verdict},
-    loss, other_writes, reinstate,
+    loss, other_writes,
+    outage::users_out,
+    reinstate,
     rollback::Method,
     rules::stopped::is_back,
     state::{Course, GrantState, Rollout, StepPhase, Stop},
@@ -38,7 +40,7 @@ use crate::{
     time::{LogTime, Millis},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The feature of [`Command::AutoRollback`], of a start time, and of rollbacks that can be amended and pass a bad member.
 pub const UNATTENDED_FEATURE: u32 = 9;
@@ -72,6 +74,12 @@ pub struct Automatic {
     /// Whether an operator has ordered that, so that no halt follows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
+    /// Excluded members that have been [brought back](super::returning).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub returned: BTreeSet<MemberName>,
+    /// The start of the last halt in which the site was found [reopened by hand](super::reopened).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopened: Option<LogTime>,
 }
 
 impl Automatic {
@@ -91,6 +99,8 @@ pub enum Recourse {
     Exclude(MemberName),
     /// Give up the rollback, and start the new release again.
     Reinstate,
+    /// Bring back an excluded member whose agent answers again.
+    Include(MemberName),
 }
 
 /// What the policy makes of a halt, as far as the log tells.
@@ -162,7 +172,8 @@ pub fn stage(rollout: &Rollout) -> Option<PolicyStage> {
         HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => back,
         _ if !failed.is_empty() && has_sound_member && aside::leaves_enough(rollout, &failed) => set_aside(),
         _ if failed.is_empty() && has_sound_member && has_let_users_in(rollout) => {
-            PolicyStage::Declined("the new release serves users, and nothing shows that it is bad".to_owned())
+            let serves = if users_out(rollout).is_none() { "serves" } else { "may already serve" };
+            PolicyStage::Declined(format!("the new release {serves} users, and nothing shows that it is bad"))
         }
         _ if !failed.is_empty() && cannot_go_back => set_aside(),
         HaltCause::OutageTooLong { .. } if cannot_go_back && !rollout.is_stopped_by_failure() => {
@@ -215,7 +226,11 @@ pub(super) fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<
         HaltCause::StepFailed { step, .. } if rollout.is_cancelled(*step) => {
             Err("an operator has cancelled the step")
         }
-        HaltCause::TwinGroup { .. } | HaltCause::Recovered { .. } | HaltCause::RevertDiffers { .. } => {
+        _ if rollout.is_reopened_by_hand() => Err("the site was reopened by hand"),
+        HaltCause::TwinGroup { .. }
+        | HaltCause::Recovered { .. }
+        | HaltCause::RevertDiffers { .. }
+        | HaltCause::ReopenedByHand { .. } => {
             Err("the site may not be in the state that the rollout has recorded")
         }
         HaltCause::StepFailed { .. }
@@ -313,6 +328,7 @@ pub(super) fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
             && !rollout.is_cancelled(id)
     };
     rollout.automatic.cause.is_some()
+        && !rollout.is_reopened_by_hand()
         && rollout.automatic.continuations < CONTINUATIONS_MAX
         && matches!(cause, HaltCause::MemberLost { .. } | HaltCause::StepFailed { .. })
         && failed_steps(rollout).all(may_repeat)
@@ -327,6 +343,12 @@ pub fn needs_operator(rollout: &Rollout) -> bool {
         }
         Some(_) => false,
     }
+}
+
+/// Whether the present halt ends without an operator, at the latest when all agents answer.
+pub fn ends_halt_by_itself(rollout: &Rollout) -> bool {
+    let acts = stage(rollout).is_some_and(|stage| !matches!(stage, PolicyStage::Declined(_)));
+    rollout.halted().is_some() && (acts || waits_for_agent(rollout).is_some())
 }
 
 /// Whether an automatic rollback has found writes that its restore would lose.
@@ -355,9 +377,9 @@ pub fn needs_preview(rollout: &Rollout, facts: &Facts) -> bool {
     could_write && stage(rollout) == Some(PolicyStage::Turn) && missing(rollout, facts).is_none()
 }
 
-/// The longest outage, if users have been out for longer. It applies once, and not after an operator has ended a halt.
+/// The longest outage, if users have been out for longer than it allows now. It applies once, and not after an operator has ended a halt.
 fn exceeded(rollout: &Rollout, facts: &Facts) -> Option<Millis> {
-    let limit = rollout.plan.policy.longest_outage?;
+    let limit = outage_limit(rollout)?;
     let attended = rollout.incidents.halts.iter().any(|halt| {
         let was_too_long = matches!(halt.cause, HaltCause::OutageTooLong { .. });
         halt.end.as_ref().is_some_and(|end| end.by.is_some() || was_too_long)
@@ -369,6 +391,26 @@ fn exceeded(rollout: &Rollout, facts: &Facts) -> Option<Millis> {
         && !has_let_users_in(rollout);
     let began = outage_began(rollout).filter(|_| applies)?;
     (facts.wall?.0.saturating_sub(began.0) > limit.0).then_some(limit)
+}
+
+/// How long users may be out. After the migration, giving up has a price too, so the time of a rollback is added. That repeats the
+/// outage's steps, and is slowed by whatever has slowed those. The limit is doubled at most.
+pub(super) fn outage_limit(rollout: &Rollout) -> Option<Millis> {
+    let (plan, limit) = (&rollout.plan, rollout.plan.policy.longest_outage?);
+    let mut migrations = plan.steps.iter().filter(|step| step.action.kind() == ActionKind::UpgradeDatabase);
+    if rollout.no_return().is_none() || !migrations.all(|step| rollout.is_done(step.id)) {
+        return Some(limit);
+    }
+    let (mut took, mut expected) = (0_u64, 0_u64);
+    for step in plan.steps.iter().filter(|step| step.phase == Phase::Outage) {
+        if let Some(StepPhase::Done { began, ended, .. }) = rollout.phase(step.id) {
+            took = took.saturating_add(ended.0.saturating_sub(began.0));
+            expected = expected.saturating_add(step.estimate.0);
+        }
+    }
+    let forecast = crate::plan::outage(plan).0;
+    let rollback = forecast.max(forecast.saturating_mul(took) / expected.max(1));
+    Some(Millis(limit.0.saturating_add(rollback.min(limit.0))))
 }
 
 /// For the longest outage and for `status`. A drain is part of the outage once it is done.

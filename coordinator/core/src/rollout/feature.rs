@@ -1,6 +1,9 @@
 //! The feature that an agent must know to apply a command.
 
-use super::command::{Command, HaltCause};
+use super::{
+    automatic::Recourse,
+    command::{Command, HaltCause},
+};
 use crate::plan::Plan;
 
 impl Plan {
@@ -31,6 +34,10 @@ impl Command {
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
+            Command::AutoContinue { recourse: Recourse::Include(_), .. } => super::returning::RETURN_FEATURE,
+            Command::Halt { cause: HaltCause::ReopenedByHand { .. }, .. } => {
+                super::reopened::REOPENED_FEATURE
+            }
             Command::AutoContinue { .. } | Command::Halt { cause: HaltCause::BackInService { .. }, .. } => {
                 super::automatic::RECOVERY_FEATURE
             }

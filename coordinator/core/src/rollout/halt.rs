@@ -62,6 +62,10 @@ pub enum HaltCause {
         /// How it failed.
         text: String,
     },
+    /// A member that the rollout had taken out serves users, and no database is locked.
+    ReopenedByHand {
+        member: MemberName,
+    },
 }
 
 impl HaltCause {
@@ -78,6 +82,7 @@ impl HaltCause {
             HaltCause::OutageTooLong { .. } => Word::OutageTooLong,
             HaltCause::ErrorsRose { .. } => Word::ErrorsRose,
             HaltCause::BackInService { .. } => Word::BackInService,
+            HaltCause::ReopenedByHand { .. } => Word::ReopenedByHand,
         };
         word.as_str()
     }
@@ -102,6 +107,7 @@ impl fmt::Display for HaltCause {
             HaltCause::OutageTooLong { limit } => write!(f, "the outage has lasted longer than {limit}"),
             HaltCause::ErrorsRose { text } => write!(f, "users get more errors: {text}"),
             HaltCause::BackInService { text } => write!(f, "{text}; the new release was put back in service"),
+            HaltCause::ReopenedByHand { member } => write!(f, "{member} was put back in service by hand"),
             HaltCause::RevertDiffers { key } => {
                 write!(f, "{} was reverted, but does not have its original value", wording::change(&key.0))
             }

@@ -149,7 +149,8 @@ impl Rollout {
 /// The round in which `member` has to be checked now: empty between rollouts, none while it is not expected to serve.
 pub fn round(state: &State, member: &MemberName) -> Option<String> {
     match &state.rollout {
-        Some(rollout) => rollout.serving().contains_key(member).then(|| rollout.progress()),
+        Some(rollout) => (rollout.serving().contains_key(member) || rollout.is_reopened_by_hand())
+            .then(|| rollout.progress()),
         None => (!state.excluded.contains_key(member)).then(String::new),
     }
 }
@@ -181,7 +182,7 @@ pub fn query(
     if let Some((rollout, Step { action: Action::Prove(check), .. }, expected)) = passed {
         let in_force = rollout.plan.bound.cluster_version == config.version
             && installed == Some(&expected.service.version);
-        if in_force || state.rollout.is_some() {
+        if in_force || state.rollout.as_ref().is_some_and(|active| active.serving().contains_key(member)) {
             let probes = check.probes.iter().filter(|probe| probe.is_repeatable()).cloned().collect();
             return Some(HealthQuery { expected, probes, databases });
         }

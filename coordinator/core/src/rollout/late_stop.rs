@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     ids::{Attempt, LogIndex, MemberName, Token},
-    plan::{ActionKind, Step},
+    plan::{ActionKind, Direction, Step},
 };
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ pub fn late_stop(
     };
     let gone_on = rollouts().find(|rollout| went_on(rollout))?;
     let mine = |step: &Step, kind| step.action.kind() == kind && about(step) == Some(me);
-    if gone_on.way_steps().iter().any(|step| mine(step, ActionKind::Drain) && !gone_on.is_settled(step.id)) {
+    let is_due = |step: &Step| mine(step, ActionKind::Drain) && !gone_on.is_settled(step.id);
+    if gone_on.way_steps().iter().any(is_due) || stays_in_balancer(gone_on, me) {
         return None;
     }
     let (rollout, step) = rollouts().find_map(|rollout| {
@@ -46,4 +47,12 @@ pub fn late_stop(
     let token = Token { generation: rollout.generation, index: LogIndex(rollout.id.0) };
     let attempt = AttemptRef { rollout: rollout.id, step: step.id, attempt, token, member: me.clone() };
     Some(Assignment::unassigned(rollout, step, attempt))
+}
+
+/// Whether a rollout was aborted before it had drained a member. That still gets users then, and its release fits the database.
+pub(super) fn stays_in_balancer(rollout: &Rollout, member: &MemberName) -> bool {
+    let drains = |step: &&Step| step.action.kind() == ActionKind::Drain && about(step) == Some(member);
+    rollout.way() == Direction::Undo
+        && rollout.plan.steps.iter().filter(drains).any(|step| !rollout.is_settled(step.id))
+        && !rollout.plan.undo.iter().filter(drains).any(|step| rollout.is_done(step.id))
 }

@@ -6,6 +6,8 @@ use super::{
     command::{BlockedReport, Command, HaltCause},
     old_processes::time_limit,
     outlook::{Outlook, outlook},
+    reopened::SiteLook,
+    returning,
     rules::{
         Survey, health,
         last_look::{LastLook, is_before_outage},
@@ -61,6 +63,9 @@ pub struct Facts {
     /// What the hosts say about an automatic rollback; none if nothing speaks against it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_look: Option<LastLook>,
+    /// Whether the site is as the log says; none if nothing speaks against that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site_look: Option<SiteLook>,
     /// The responses that balancers have counted since admissions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: super::responses::Counts,
@@ -120,13 +125,22 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     let Some(rollout) = &state.rollout else {
         return Vec::from_iter(super::after_completion::next(state, facts));
     };
+    match &facts.site_look {
+        Some(SiteLook::UnderWay) => return Vec::new(),
+        Some(SiteLook::Reopened(member)) => {
+            let cause = HaltCause::ReopenedByHand { member: member.clone() };
+            return vec![Command::Halt { rollout: rollout.id, cause }];
+        }
+        None => {}
+    }
     if let Some(halt) = lost(rollout, facts) {
         return vec![halt];
     }
     if let Some(database) = rollout.grants.keys().find(|database| may_regrant(rollout, database).is_ok()) {
         return vec![Command::Regrant { rollout: rollout.id, database: database.clone() }];
     }
-    if let Some(command) = super::automatic::choose(rollout, facts) {
+    if let Some(command) = super::automatic::choose(rollout, facts).or_else(|| returning::next(state, facts))
+    {
         return vec![command];
     }
     let rechecks = health::applies(state, rollout);
@@ -138,7 +152,11 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
         !(rechecks && health::unconfirmed(rollout, facts).is_some())
             && super::responses::watching(state, rollout, facts).is_none()
     };
-    if rollout.goes_on() && may_finish(rollout).is_ok() && is_checked() {
+    if rollout.goes_on()
+        && may_finish(rollout).is_ok()
+        && is_checked()
+        && returning::wait(state, facts).is_none()
+    {
         let halt = super::reinstate::halt(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause });
         return vec![halt.unwrap_or(Command::Finish { rollout: rollout.id })];
     }

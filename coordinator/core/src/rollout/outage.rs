@@ -3,7 +3,7 @@
 use super::{
     EventKind,
     advice::{Advice, Choice, manual, sentence},
-    automatic::{needs_operator, outage_began},
+    automatic::{needs_operator, outage_began, outage_limit},
     next::Facts,
     rules::{Wait, remedy},
     state::{Rollout, StepPhase, TemporaryChange},
@@ -53,7 +53,7 @@ pub(crate) fn repeated(rollout: &Rollout) -> Vec<(LogTime, Option<LogTime>)> {
 }
 
 /// Since when no member has served, and whether that is a rollback's own outage. None while one serves.
-fn users_out(rollout: &Rollout) -> Option<(LogTime, bool)> {
+pub(super) fn users_out(rollout: &Rollout) -> Option<(LogTime, bool)> {
     if let Some((began, ended)) = repeated(rollout).pop() {
         return ended.is_none().then_some((began, true));
     }
@@ -100,7 +100,7 @@ pub(super) fn add_overdue(rollout: &Rollout, facts: &Facts, waits: &mut Vec<Why>
     let way = if forward { "upgrade" } else { "rollback" };
     let at =
         current.map(|why| format!(". The {way} is at {}: {}", why.subject, why.text)).unwrap_or_default();
-    let limit = rollout.plan.policy.longest_outage.filter(|limit| forward && !second && lasted <= *limit);
+    let limit = outage_limit(rollout).filter(|limit| forward && !second && lasted <= *limit);
     let limit = limit.map(|limit| format!(". An outage of {limit} counts as a failure")).unwrap_or_default();
     let text = format!("users have been out for {}, {beyond}{at}{limit}", span(lasted.0));
 

@@ -89,6 +89,7 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
         let unconfirmed = super::rules::health::unconfirmed(rollout, facts);
         let unconfirmed = unconfirmed.filter(|_| super::rules::health::applies(state, rollout));
         all.extend(unconfirmed.map(|wait| whole((since(rollout), wait))));
+        all.extend(super::returning::wait(state, facts).map(|wait| whole((since(rollout), wait))));
     }
     if rollout.goes_on() && rollout.way_steps().iter().all(|step| rollout.is_behind(step.id)) {
         all.extend(

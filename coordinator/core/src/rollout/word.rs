@@ -120,6 +120,8 @@ words! {
     Watching = "watching";
     /// The new release has failed, could not be rolled back, and serves users again.
     BackInService = "back-in-service";
+    /// Somebody has put the site back in service during the outage.
+    ReopenedByHand = "reopened-by-hand";
     /// The policy answers a failure with a rollback.
     AutomaticRollback = "automatic-rollback";
     /// The rollout waits for the time of `upgrade --at`.

@@ -14,7 +14,7 @@ use crate::{
         responses::{self, Analysis, Counts, ErrorRate},
     },
     time::LogTime,
-    view::{MemberRole, StepState},
+    view::{MemberRole, RolloutState, StepState, StepView},
 };
 use std::collections::BTreeMap;
 
@@ -48,6 +48,8 @@ pub enum Service {
     Unknown,
     /// It was drained, but the balancer no longer obeys.
     Uncontrolled,
+    /// Its drain or admission has begun, and the rollout has halted without its result.
+    Undecided,
     Serving,
     Drained,
     /// It has not passed its health check since its start.
@@ -72,6 +74,7 @@ impl Service {
             Service::Excluded => "excluded",
             Service::Unknown => "in an unknown state (agent unreachable)",
             Service::Uncontrolled => "running, and may get requests (load balancer changed)",
+            Service::Undecided => "running, and may or may not be in the load balancer",
             Service::Serving => "in service",
             Service::Drained => "out of the load balancer",
             Service::Starting => "started but not yet healthy",
@@ -86,10 +89,12 @@ impl Users {
         let members = Vec::from_iter(members);
         if members.contains(&Service::Serving) {
             Users::Served
-        } else if members
-            .iter()
-            .any(|member| matches!(member, Service::Unknown | Service::Uncontrolled | Service::Stopping))
-        {
+        } else if members.iter().any(|member| {
+            matches!(
+                member,
+                Service::Unknown | Service::Uncontrolled | Service::Undecided | Service::Stopping
+            )
+        }) {
             Users::Unknown
         } else {
             Users::NotServed
@@ -122,6 +127,7 @@ pub fn member(rollout: &RolloutView, seen: Observation<'_>) -> Service {
         _ if seen.excluded => Service::Excluded,
         "stopped" => Service::Stopped,
         _ if is_stopping(rollout, seen.name) => Service::Stopping,
+        _ if is_undecided(rollout, seen.name) => Service::Undecided,
         _ if balancer == "out" => Service::Drained,
         _ if seen.silence.is_some_and(|silence| silence > SILENT_MS) => Service::Unknown,
         _ if seen.health.is_some_and(Health::fails_users) => Service::Unhealthy,
@@ -186,4 +192,12 @@ fn is_stopping(rollout: &RolloutView, member: &str) -> bool {
     last.is_some_and(|step| {
         step.is(ActionKind::StopService) && [StepState::Assigned, StepState::Failed].contains(&step.state)
     })
+}
+
+/// Whether a halt has left its last drain or admission without a result. The balancer may have obeyed all the same.
+fn is_undecided(rollout: &RolloutView, member: &str) -> bool {
+    let moves = |step: &&StepView| step.is(ActionKind::Drain) || step.is(ActionKind::Admit);
+    let mut own = rollout.steps.iter().filter(moves).filter(|step| picture::concerns(step, member));
+    let last = own.rfind(|step| ![StepState::Pending, StepState::NotNeeded].contains(&step.state));
+    rollout.state == RolloutState::Halted && last.is_some_and(|step| step.state != StepState::Done)
 }

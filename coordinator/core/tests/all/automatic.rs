@@ -175,7 +175,7 @@ fn the_longest_outage_ends_with_the_first_admission_and_with_an_operator() {
     let mut scenario = begun_by_0_4();
     finish_with(&mut scenario, ActionKind::Unlock, StepValue::OpenedMark, "0");
     scenario.group.rollback_look = Some(LastLook::Stops("rows".into()));
-    scenario.group.clock += 21_000;
+    scenario.group.clock += 41_000;
     scenario.group.work(|_| false);
     assert_eq!(first_wait(&mut scenario), (Owner::Person, "outage-too-long".into()));
     assert_eq!(scenario.resume(), "applied");

@@ -8,9 +8,9 @@ use crate::common::{
 };
 use lockkeeper_core::{
     identity::Role,
-    plan::{ActionKind, PlanReport},
+    plan::{ActionKind, Phase, PlanReport},
     rollout::{Command, Owner, advice::Choice, notices::Notice, why},
-    time::LogTime,
+    time::{LogTime, Millis},
     view::service::{Users, errands},
 };
 
@@ -113,4 +113,34 @@ fn a_hold_is_in_force_until_the_step_that_ends_it_begins() {
     scenario.group.finish(&migration);
     scenario.until(ActionKind::MaintenanceOff);
     assert!(!scenario.rollout().holds_for(&member("db1"))[0].in_force);
+}
+
+/// Whether the rollout halts when the new release has been starting until the outage has lasted so long. Its migration took `slowness`
+/// times as long as all steps up to then were expected to.
+fn halts_at(limit: Millis, slowness: u64, lasted: impl Fn(Millis) -> u64) -> bool {
+    let mut group = Group::new(UNATTENDED_SAMPLE);
+    let mut plan = group.plan("26.5.0");
+    plan.steps.iter_mut().for_each(|step| step.estimate = Millis(1_000));
+    plan.policy.longest_outage = Some(limit);
+    plan.hash = lockkeeper_core::plan::hash(&plan);
+    group.approve_and_start(&plan);
+    let mut scenario = Scenario { group };
+    let (began, migration) = (scenario.group.clock, scenario.until(ActionKind::UpgradeDatabase));
+    let before = plan.steps.iter().filter(|step| step.phase == Phase::Outage && step.id <= migration.step.id);
+    scenario.group.clock += slowness * 1_000 * before.count() as u64;
+    scenario.group.finish(&migration);
+    scenario.until(ActionKind::Prove);
+    scenario.group.clock = began + lasted(lockkeeper_core::plan::outage(&plan));
+    scenario.group.lead();
+    scenario.halted()
+}
+
+#[test]
+fn a_starting_release_gets_as_much_more_time_as_a_rollback_would_take() {
+    let limit = Millis::from_secs(600);
+    assert!(!halts_at(limit, 0, |forecast| limit.0 + forecast.0));
+    assert!(halts_at(limit, 0, |forecast| limit.0 + forecast.0 + 1));
+    assert!(!halts_at(limit, 6, |forecast| limit.0 + 3 * forecast.0), "a slow machine restores slowly");
+    let short = Millis::from_secs(5);
+    assert!(!halts_at(short, 0, |_| 2 * short.0) && halts_at(short, 0, |_| 2 * short.0 + 1));
 }

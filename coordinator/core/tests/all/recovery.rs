@@ -122,7 +122,7 @@ pub(crate) fn count(scenario: &mut Scenario, counts: &[Responses]) {
 /// Lets all happen that needs no operator, and answers how the rollout stands then.
 pub(crate) fn settles(scenario: &mut Scenario) -> &'static str {
     scenario.group.work(|_| false);
-    scenario.group.clock += 5_000;
+    scenario.group.clock += if scenario.group.state.excluded.is_empty() { 5_000 } else { 60_000 };
     scenario.group.work(|_| false);
     let state = &scenario.group.state;
     state.rollout.as_ref().unwrap_or_else(|| &state.history[0]).status().word()
@@ -143,14 +143,14 @@ pub(crate) fn operator(scenario: &mut Scenario, command: Command) -> String {
     code(&scenario.group.commit(Some(&person("ola", Role::Operator)), command))
 }
 
-fn dies(scenario: &mut Scenario, who: &MemberName) {
+pub(crate) fn dies(scenario: &mut Scenario, who: &MemberName) {
     scenario.group.facts();
     scenario.group.up.remove(who);
     scenario.group.leader = member("db1");
     scenario.group.clock += 60_000;
 }
 
-fn bystander(scenario: &Scenario) -> MemberName {
+pub(crate) fn bystander(scenario: &Scenario) -> MemberName {
     member(if scenario.grant().0 == member("n3") { "n2" } else { "n3" })
 }
 
@@ -479,7 +479,7 @@ fn an_outage_that_is_too_long_goes_on_if_it_cannot_go_back() {
     let mut scenario = scenario_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
     admit(&mut scenario, 0);
     scenario.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
-    scenario.group.clock += 21_000;
+    scenario.group.clock += 41_000;
     assert_eq!(settles(&mut scenario), "completed");
     assert_eq!(scenario.group.state.history[0].incidents.halts.len(), 1);
 }

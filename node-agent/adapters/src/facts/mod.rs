@@ -3,6 +3,7 @@
 
 pub mod before_start;
 mod drift;
+mod lockouts;
 mod looking;
 pub mod machine;
 mod output;
@@ -168,6 +169,7 @@ impl Inspector {
         facts.responses = crate::balancer::steps::responses::count(&query.responses).await;
         facts.usage = Box::pin(self.usage(&query.usage)).await;
         let looking = Looking::begin(LOOK_WITHIN);
+        facts.locked = lockouts::locked(&self.steps.engines.for_one_look(), query, &looking).await;
         if let Some(rollback) = &query.rollback {
             facts.rollback = self.before_rollback(rollback, &looking).await;
         }

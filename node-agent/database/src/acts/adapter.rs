@@ -19,11 +19,12 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, DatabaseFacts, Done, Failure, Postcheck, Precheck, Work};
-use lockkeeper_core::observe::{ForeignLocks, ServerFacts, WrittenRows};
+use lockkeeper_core::observe::{ForeignLocks, KEPT_DATABASES, ServerFacts, WrittenRows};
 use lockkeeper_core::{
     carry::CarryReport,
     ids::ClusterId,
     observe::Replication,
+    plan::trial::size,
     rollout::{backup_jobs::BackupTask, replication::History},
     time::Millis,
 };
@@ -170,8 +171,18 @@ where
         {
             tried.push(("find no prepared transaction", Err(refusal)));
         }
+        // It only informs, so a failure to read it blocks nothing.
+        let kept = self.kept_sizes(&found).await.unwrap_or_default();
+        tried.extend((!kept.is_empty()).then(|| (KEPT_DATABASES, Ok(describe_kept(&kept)))));
         tried.into_iter().map(|(what, said)| (what, said.map_err(Failure::from))).collect()
     }
+}
+
+fn describe_kept(kept: &[[String; 2]]) -> String {
+    let each = kept.iter().map(|[name, bytes]| {
+        format!("{name} ({})", bytes.parse().map_or_else(|_| "size unknown".to_owned(), size))
+    });
+    format!("kept on the server: {}", Vec::from_iter(each).join(", "))
 }
 
 #[async_trait]
@@ -264,6 +275,15 @@ where
                 .and_then(|seconds| seconds.parse().ok())
                 .map(Millis::from_secs),
         })
+    }
+
+    async fn is_locked(&self) -> Answer<bool> {
+        let found = self.find_current().await?;
+        let rows = found.fencing_rows().await?;
+        // A first start keeps its login beyond the end of its attempt.
+        let latest = rows.grants.iter().max_by_key(|row| row.token);
+        let login = latest.map(|row| self.login_of(row.token, &row.member)).transpose()?;
+        Ok(self.sorted(&found, login.as_deref()).await?.disable.is_empty())
     }
 
     async fn check_set(&self, set: &BackupSet) -> Answer<()> {

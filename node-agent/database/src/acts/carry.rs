@@ -8,7 +8,6 @@ use crate::{
     carry::{
         Catalog, Positions, Source, Store, Writer, apply::Application, changes::Changes, record::Record,
     },
-    lockout::sessions::Sessions as _,
     shared::{fingerprint, purpose::Purpose},
 };
 use async_trait::async_trait;
@@ -124,7 +123,7 @@ where
             (None, _) => Default::default(),
             (Some(_), Some(decided)) => self.repeat(found, set, decided).await?,
             (Some(consent), None) => {
-                self.prove_quiet(found, None, found.session().finish_logins(&self.spec.name).await?).await?;
+                self.end_visitors(found).await?;
                 let digest = input(StepValue::Recorded).map_or("", String::as_str);
                 match Box::pin(self.decide(found, set, digest, &consent)).await {
                     Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal),

@@ -1,10 +1,12 @@
-//! Proving by the session list that nobody can write. Nothing is ended here but what a person gave up by its address, and what a
-//! pooler keeps for nobody.
+//! Proving by the session list that nobody can write. Before the lockout, nothing is ended but what a person gave up by its address,
+//! and what a pooler keeps for nobody.
 
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode,
-    lockout::sessions::{self, ClassifiedSessions, DatabaseSession, SAMPLE_GAP, SAMPLES, Whom, told},
+    lockout::sessions::{
+        self, ClassifiedSessions, DatabaseSession, SAMPLE_GAP, SAMPLES, Sessions as _, Whom, told,
+    },
     shared::evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
@@ -97,6 +99,19 @@ where
             evidence::done(format!("{}: {checks} {}{}{written}", self.spec.name, E::NOBODY, told(&reading)));
         done.outputs.extend(loss);
         Ok(done)
+    }
+
+    /// Before a restore: ends whoever has connected since the lockout, as that would have. Users are out, so nobody is waited for.
+    /// The record of writes still refuses the restore if such a session has committed anything.
+    pub(crate) async fn end_visitors(&self, found: &Found<Self>) -> Answer<()> {
+        let (session, database) = (found.session(), &self.spec.name);
+        let writers = self.writers(found).await?;
+        let classifier = self.session_classifier(found.login(), &writers, None);
+        let samples = session.finish_logins(database).await?;
+        for seen in sessions::end(session, database, &classifier, Whom::AllButMigration, samples).await? {
+            tracing::info!(database = %self.name, session = %seen, "session ended before the restore");
+        }
+        session.none_prepared(database).await
     }
 
     /// Requires readings without an unknown client: [`SAMPLES`] to verify, one to fail early. The writers

@@ -21,6 +21,11 @@ impl<E> LoginAdapter<E> {
     pub(crate) fn database_for(&self, kind: &str, token: Token) -> String {
         format!("lk_{kind}_{}_{}_{}", self.name, token.generation.0, token.index.0)
     }
+
+    /// A regular expression for the names of backups' copies.
+    pub(crate) fn copies_pattern(&self) -> String {
+        format!("^lk_copy_{}_[0-9]+_[0-9]+$", self.name)
+    }
 }
 
 /// The token in such a name.

@@ -58,6 +58,9 @@ pub trait Swaps: Copies {
     /// Where what was there before is kept, and what else there is to say of it.
     async fn kept(&self, found: &Self::Found) -> Answer<String>;
 
+    /// The failed databases and the backups' copies that the server has of this database, each with its bytes if those can be read.
+    async fn kept_sizes(&self, found: &Self::Found) -> Answer<Vec<[String; 2]>>;
+
     /// The names of what this restore has put aside, as far as it is still as the restore left it.
     async fn failed_names(&self, _found: &Self::Found, _failed: FailedDatabase<'_>) -> Answer<Vec<String>> {
         Ok(Vec::new())

@@ -120,6 +120,9 @@ pub trait DatabaseAdapter: Send + Sync {
         Ok(lockkeeper_core::observe::ServerFacts::default())
     }
 
+    /// Whether the application is kept out, whatever the fencing table says. Changes nothing.
+    async fn is_locked(&self) -> Answer<bool>;
+
     /// Refuses if the primary lacks what a backup set keeps on the server, or this host the program that restores it.
     async fn check_set(&self, _set: &BackupSet) -> Answer<()> {
         Ok(())

@@ -2,7 +2,7 @@
 
 use crate::engine::*;
 use lockkeeper_agent::host::Postcheck;
-use lockkeeper_core::{cluster::DatabaseSpec, plan::Plan};
+use lockkeeper_core::{cluster::DatabaseSpec, observe::KEPT_DATABASES, plan::Plan};
 use lockkeeper_database::DatabaseAdapter;
 use serde_json::json;
 use std::path::PathBuf;
@@ -88,4 +88,30 @@ async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
         Postcheck::Proven(_)
     ));
     assert_eq!(bed.server.sql("appdb", CONTENT), before);
+}
+
+/// As at the lockout, an unknown client is ended: users are out, and nobody may be watching.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_that_came_after_the_lockout_does_not_stop_the_restore() {
+    let (bed, mut rollout, _, before) = touched().await;
+    let executor = bed.adapter("n1");
+    let mut visitor = session(&bed, spell("postgres", "root"));
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    wait_for("the session is ended", || visitor.was_ended());
+    assert_eq!(bed.server.sql("appdb", CONTENT), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lockout_and_the_failed_database_with_its_size_are_seen() {
+    let (bed, mut rollout, ..) = half_way().await;
+    let executor = bed.adapter("n1");
+    assert!(executor.is_locked().await.unwrap(), "the migration's own login does not count");
+    rollout.step(&executor, "n1", Do::Close, token(20)).await;
+    rollout.grants.clear();
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    rollout.step(&executor, "n1", Do::Open, token(34)).await;
+    assert!(!executor.is_locked().await.unwrap());
+    let acts = executor.own_capabilities().await;
+    let kept = acts.into_iter().find(|(act, _)| *act == KEPT_DATABASES).unwrap().1.unwrap();
+    assert!(kept.contains("failed") && kept.ends_with(" MB)"), "{kept}");
 }

@@ -102,6 +102,7 @@ pub(in crate::rollout) fn stays_out(rollout: &Rollout, step: &Step) -> bool {
     };
     step.action.kind() == ActionKind::Drain
         && is_out
+        && !rollout.is_reopened_by_hand()
         // Whoever turned back wants everybody in again.
         && rollout.way_of(step.id) == rollout.way()
         && step.makes_change.as_ref().is_some_and(to_revert)

@@ -3,14 +3,15 @@
 use super::{At, active, active_is, contradiction, grant, is_shutting, outcome, recourse, takeover};
 use crate::{
     identity::Right,
-    ids::{RolloutId, StepId},
+    ids::{MemberName, RolloutId, StepId},
     plan::{Action, Direction, Step, Target},
     rollout::{
         EventKind,
         command::{BlockedReport, HaltCause, Verdict},
         reinstate,
         rejection::Rejection,
-        state::{Course, Decision, GrantState, Rollout, State, StepPhase},
+        reopened,
+        state::{Course, Decision, GrantState, Rollout, State, StepPhase, Stop},
         stored::v1::text,
         word::Word,
     },
@@ -182,7 +183,20 @@ pub(super) fn halt(
     }
     missed(rollout, at, cause);
     outcome::halt(rollout, at, cause.clone());
+    if let HaltCause::ReopenedByHand { member } = cause {
+        leave_open(rollout, at, member);
+    }
     Ok(())
+}
+
+/// What kept users out no longer counts as done, so that it is repeated in its order if an operator goes on.
+fn leave_open(rollout: &mut Rollout, at: &At<'_>, member: &MemberName) {
+    let Some(Stop::Halted { since, .. }) = rollout.stop else { return };
+    for id in Vec::from_iter(reopened::in_force(rollout).map(|step| step.id)) {
+        rollout.steps.entry(id).and_modify(|record| record.phase = StepPhase::Pending);
+    }
+    rollout.automatic.reopened = Some(since);
+    rollout.note(at, None, EventKind::ReopenedByHand { member: member.clone() });
 }
 
 /// The agent that closes a migration attempt goes missing during a halt. Nobody else may close it before that agent is back or

@@ -232,6 +232,7 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             | HaltCause::OutageTooLong { .. }
             | HaltCause::ErrorsRose { .. }
             | HaltCause::BackInService { .. }
+            | HaltCause::ReopenedByHand { .. }
             | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )

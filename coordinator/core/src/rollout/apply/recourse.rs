@@ -2,7 +2,7 @@
 
 use super::{At, active_is, exclude};
 use crate::{
-    ids::{RolloutId, StepId},
+    ids::{MemberName, RolloutId, StepId},
     plan::{ActionKind, Step, StepValue},
     rollout::{
         EventKind, absent,
@@ -11,7 +11,8 @@ use crate::{
         excluded::about,
         reinstate,
         rejection::Rejection,
-        state::{Course, Rollout, State, StepPhase},
+        returning,
+        state::{Course, RevertState, Rollout, State, StepPhase},
     },
 };
 
@@ -21,6 +22,7 @@ pub(super) fn take(
     id: RolloutId,
     recourse: &Recourse,
 ) -> Result<(), Rejection> {
+    let may_return = matches!(recourse, Recourse::Include(member) if returning::is_ready(state, member));
     let rollout = active_is(state, id)?;
     let refusal = Rejection::WrongState { status: rollout.status().word().to_owned() };
     let is_chosen = stage(rollout) == Some(PolicyStage::GoOn(recourse.clone()));
@@ -35,15 +37,43 @@ pub(super) fn take(
             state.excluded.insert(member.clone(), exclusion);
             return Ok(());
         }
+        Recourse::Include(member) if may_return => {
+            bring_back(state, at, member);
+            return Ok(());
+        }
         Recourse::Resume if is_chosen || waits_for_agent(rollout).is_some() => {
             rollout.note(at, None, EventKind::UpgradeContinued);
         }
         Recourse::SetAside if is_chosen => set_aside(rollout, at),
         Recourse::Reinstate if is_chosen => reinstate(rollout, at, false),
-        Recourse::Resume | Recourse::SetAside | Recourse::Reinstate => return Err(refusal),
+        Recourse::Resume | Recourse::SetAside | Recourse::Reinstate | Recourse::Include(_) => {
+            return Err(refusal);
+        }
     }
     rollout.stop = None;
     Ok(())
+}
+
+fn bring_back(state: &mut State, at: &At<'_>, member: &MemberName) {
+    let (Some(rollout), Some(exclusion)) = (&mut state.rollout, state.excluded.remove(member)) else {
+        return;
+    };
+    rollout.excluded.members.remove(member);
+    rollout.excluded.may_run.remove(member);
+    rollout.automatic.returned.insert(member.clone());
+    let plan = rollout.plan.clone();
+    let own = plan.every_step().filter(|step| about(step) == Some(member));
+    for key in own.filter_map(|step| step.makes_change.as_ref()) {
+        if let Some(change) = rollout.temporary_changes.get_mut(key)
+            && change.state == exclusion.accepts()
+        {
+            change.state = RevertState::ToRevert;
+        }
+    }
+    for id in returning::steps(rollout, member, exclusion.stopped.is_some()) {
+        rollout.steps.entry(id).and_modify(|record| record.phase = StepPhase::Pending);
+    }
+    rollout.note(at, None, EventKind::MemberReturned { member: member.clone() });
 }
 
 fn set_aside(rollout: &mut Rollout, at: &At<'_>) {

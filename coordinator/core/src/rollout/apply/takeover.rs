@@ -172,7 +172,7 @@ pub(in crate::rollout) fn may_regrant(
     database: &DatabaseName,
 ) -> Result<Takeover, Rejection> {
     let policy = rollout.plan.policy.on_upgrader_loss;
-    if policy == OnUpgraderLoss::Halt {
+    if policy == OnUpgraderLoss::Halt || rollout.is_reopened_by_hand() {
         return Err(no(database, Cause::OperatorDecides));
     }
     let lost = matches!(

@@ -69,12 +69,12 @@ pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
     if !restores && (plan.adopt.is_some() || plan.from == plan.to) {
         return Some(Choice::Abort.into());
     }
-    let opened = plan.targets.databases.keys().any(|name| rollout.may_lose_rows(name));
     let loss = match method {
         Method::Abort => "no data is lost",
-        Method::Restore if opened => "shows first what data would be lost",
+        // The log does not know what people have done to the database since.
+        Method::Restore => "shows first what data would be lost",
         // Only the hosts can tell about files.
-        Method::Restore | Method::SwitchBack => "no rows are lost",
+        Method::SwitchBack => "no rows are lost",
     };
     Some(Advice { effect: format!("return to {}; {loss}", plan.from), ..Choice::Rollback { method }.into() })
 }

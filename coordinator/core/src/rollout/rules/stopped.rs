@@ -25,7 +25,13 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
             let text = format!("paused by {by}: {reason}");
             Some((since, Wait::for_person(Word::Paused, text, [Choice::Resume.into()])))
         }
-        Status::Halted { cause, since } => Some((since, with_policy(rollout, facts, &cause))),
+        Status::Halted { cause, since } => {
+            let mut wait = with_policy(rollout, facts, &cause);
+            if rollout.is_reopened_by_hand() {
+                wait.text.push_str("; the reopened site stays up until you continue or roll back");
+            }
+            Some((since, wait))
+        }
         Status::Running
         | Status::Aborting
         | Status::Restoring
@@ -111,6 +117,7 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
             let accept = next.after("if the errors are acceptable");
             return Wait::for_person(code, text, remedy::rollback(rollout).into_iter().chain([accept]));
         }
+        HaltCause::ReopenedByHand { .. } => ("if users may be put out again".to_owned(), None),
         HaltCause::TwinGroup { .. } => return twin::wait(rollout, code, &text),
     };
     Wait::for_person(code, text, remedy::or(next.after(first), without))

@@ -284,6 +284,7 @@ impl Group {
             responses: self.responses.clone(),
             usage: self.usage.clone(),
             rollback_look: self.rollback_look.clone(),
+            site_look: None,
             after_completion: None,
             balancer_lost: false,
             health: self.health.clone(),

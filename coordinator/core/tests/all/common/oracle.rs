@@ -154,11 +154,11 @@ impl Oracle {
                 (self.restoring, self.aborted) = (self.no_return, !self.no_return);
             }
             Command::AutoContinue { recourse: Recourse::Exclude(member), .. } => {
-                assert!(
-                    self.running.values().all(|(migrating_node, _)| migrating_node != member),
-                    "a holder is left out"
-                );
+                assert!(self.running.values().all(|(node, _)| node != member), "a holder is left out");
                 self.excluded.insert(member.clone());
+            }
+            Command::AutoContinue { recourse: Recourse::Include(member), .. } => {
+                assert!(self.excluded.remove(member), "a member returns that was not left out");
             }
             Command::AutoContinue { recourse: Recourse::Reinstate, .. } | Command::Resume
                 if self.restoring && rollout.way() == Direction::Forward =>

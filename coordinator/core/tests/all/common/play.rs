@@ -241,7 +241,9 @@ impl Play {
         self.group.up = self.group.state.nodes.keys().cloned().collect();
         self.group.leading_since = self.group.clock;
         for _ in 0..2_000 {
-            self.group.clock += 10;
+            // The end waits up to a minute for a member that the policy has excluded.
+            let waits = self.group.state.rollout.iter().any(|r| r.excluded_unasked().next().is_some());
+            self.group.clock += if waits { 110 } else { 10 };
             if self.group.state.rollout.is_none() {
                 return self.group.state.history.back().map_or("none", |r| r.status().word());
             }

@@ -27,7 +27,6 @@ use crate::{
     Answer, DatabaseCode, FailedDatabase,
     acts::{Acting, Later, Restoring, Swaps},
     backup::{manifest::BackupVerification, set::BackupSet},
-    lockout::sessions::Sessions as _,
     shared::{durable, purpose::Purpose},
 };
 use async_trait::async_trait;
@@ -67,7 +66,7 @@ impl Swaps for MariaDb {
         proof: BackupVerification,
         later: &Later,
     ) -> Answer<()> {
-        self.prove_quiet(&found, None, found.server.session.finish_logins(&self.spec.name).await?).await?;
+        self.end_visitors(&found).await?;
         let live = self.spec.name.as_str();
         let failed = failed_name(live, work.token);
         self.finish_move(work, &found).await?;
@@ -114,6 +113,17 @@ impl Swaps for MariaDb {
              dumped beside the backup",
             found.server.session.column(&kept).await?.join(", ")
         ))
+    }
+
+    async fn kept_sizes(&self, found: &Found) -> Answer<Vec<[String; 2]>> {
+        let sizes = format!(
+            "select schema_name, (select cast(coalesce(sum(data_length + index_length), 0) as unsigned)
+                                  from information_schema.tables where table_schema = schema_name)
+             from information_schema.schemata where {} or schema_name regexp {} order by 1",
+            is_kept_of(&self.spec.name),
+            sql::literal(&self.copies_pattern())
+        );
+        found.server.session.texts(&sizes).await
     }
 
     async fn failed_names(&self, found: &Found, failed: FailedDatabase<'_>) -> Answer<Vec<String>> {

@@ -51,7 +51,7 @@ impl Swaps for Postgres {
         proof: BackupVerification,
         later: &Later,
     ) -> Answer<()> {
-        self.prove_quiet(&found, None, found.primary.session.finish_logins(&self.spec.name).await?).await?;
+        self.end_visitors(&found).await?;
         // Whoever may not end the sessions that are tolerated learns it now, not after hours.
         turn_out(&found.primary.session, &self.spec.name).await?;
         let mut beside = self.database_for("restore", work.token);
@@ -130,6 +130,16 @@ impl Swaps for Postgres {
         let kept = self.failed_databases(found).await?;
         let slots = slots::left_behind(&found.primary.session, &self.spec.name, &kept).await?;
         Ok(format!("kept and closed: {}{slots}", kept.join(", ")))
+    }
+
+    async fn kept_sizes(&self, found: &ConnectedServers) -> Answer<Vec<[String; 2]>> {
+        let sizes = "select datname::text, case when has_database_privilege(oid, 'connect') or pg_has_role('pg_read_all_stats', 'usage')
+                                               then pg_database_size(oid)::text end
+                     from pg_database where datname::text = any($1) or datname::text ~ $2 order by 1";
+        let (failed, copies) = (self.failed_databases(found).await?, self.copies_pattern());
+        let rows = found.primary.session.rows(sizes, &[&failed, &copies]).await?;
+        let pairs = rows.into_iter().filter_map(|row| <[Option<String>; 2]>::try_from(row).ok());
+        Ok(pairs.map(|pair| pair.map(Option::unwrap_or_default)).collect())
     }
 
     async fn failed_names(

@@ -295,6 +295,10 @@ impl DatabaseAdapter for Sqlite {
         Ok(crate::shared::blocking(move || this.foreign()).await?)
     }
 
+    async fn is_locked(&self) -> Answer<bool> {
+        Ok(self.place.linked()?.is_none())
+    }
+
     async fn look_group(&self, work: &Work) -> Answer<()> {
         self.on_files(work, |this, work| {
             fencing_table::look(&this.place)?

@@ -14,7 +14,6 @@ use crate::{
     Answer, DatabaseCode,
     acts::Restoring,
     backup::{manifest::BackupVerification, set::BackupSet},
-    lockout::sessions::SAMPLES,
 };
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::ids::{ClusterId, Token};
@@ -137,7 +136,7 @@ impl SqlServer {
         if !begun {
             // An earlier life may have left it with one place.
             session.run(&format!("alter database {live} set multi_user")).await?;
-            self.prove_quiet(found, None, SAMPLES).await?;
+            self.end_visitors(found).await?;
             self.only_snapshot(found, snapshot).await?;
             self.same_content(found, set, proof, snapshot).await?;
             self.record_swap(work, found).await?;

@@ -12,7 +12,6 @@ use crate::{
     Answer, DatabaseCode,
     acts::{Restoring, Swaps},
     backup::{manifest::BackupVerification, set::BackupSet},
-    lockout::sessions::SAMPLES,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -76,6 +75,16 @@ impl Swaps for SqlServer {
         let kept = found.server.session.column(&kept).await?.join(", ");
         Ok(format!("the databases of failed upgrades are kept: {kept}"))
     }
+
+    async fn kept_sizes(&self, found: &Found) -> Answer<Vec<[String; 2]>> {
+        let like = sql::literal(&failed(&self.spec.name));
+        let sizes = format!(
+            "select d.name, convert(nvarchar(20), sum(convert(bigint, f.size)) * 8192) as bytes
+             from sys.databases d left join sys.master_files f on f.database_id = d.database_id
+             where left(d.name, len({like})) = {like} group by d.name order by 1"
+        );
+        found.server.session.texts(&sizes).await
+    }
 }
 
 impl SqlServer {
@@ -88,7 +97,7 @@ impl SqlServer {
         proof: &BackupVerification,
     ) -> Answer<String> {
         let beside = format!("{BESIDE}{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
-        self.prove_quiet(found, None, SAMPLES).await?;
+        self.end_visitors(found).await?;
         self.sweep_scratch(found, &work.cluster).await?;
         self.restore_as(found, set, &beside, &work.cluster).await?;
         match self.holds(found, set, proof, &beside).await {

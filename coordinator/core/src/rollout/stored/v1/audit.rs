@@ -154,6 +154,7 @@ fn about(command: &Command) -> String {
             Recourse::SetAside => format!("rollout {rollout}, with failed members set aside"),
             Recourse::Exclude(member) => format!("rollout {rollout}, without {member}"),
             Recourse::Reinstate => format!("rollout {rollout}, back in service"),
+            Recourse::Include(member) => format!("rollout {rollout}, with {member} again"),
         },
         Command::AutoRollback { rollout, .. } | Command::AutoReopen { rollout, .. } => {
             format!("rollout {rollout}")
@@ -314,6 +315,7 @@ fn why(command: &Command) -> String {
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),
             HaltCause::RevertDiffers { key: ChangeKey(key) } => format!("{}: {key}", cause.code()),
+            HaltCause::ReopenedByHand { member } => format!("{}: {member}", cause.code()),
             HaltCause::Recovered { .. }
             | HaltCause::OutageTooLong { .. }
             | HaltCause::ErrorsRose { .. }

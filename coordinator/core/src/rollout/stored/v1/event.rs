@@ -78,6 +78,8 @@ sentences! {
         UpgradeContinued = "the upgrade continues automatically";
         SetAside { member: MemberName } = "{member} is set aside, and the others continue";
         Reinstated { obstacle: String } = "the new release is put back in service: {obstacle}";
+        MemberReturned { member: MemberName } = "{member} answers again, and is brought back";
+        ReopenedByHand { member: MemberName } = "{member} was put back in service by hand, and the site is left as it is";
 
         FailedOver { database: DatabaseName, primary: String, timeline: u64, kept: Vec<FactKind>, lost: Vec<FactKind> }
             = "{database} failed over to {primary} (timeline {timeline}){}{}",
