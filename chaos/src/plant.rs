@@ -7,6 +7,11 @@
 mod machine;
 
 use crate::{invariant::Name, product::Product, story::Story, tier::Tier};
+use lockkeeper_core::{
+    plan::ActionKind,
+    rollout::{State, StepPhase},
+};
+use std::sync::Arc;
 use strum::VariantArray as _;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
@@ -115,6 +120,10 @@ pub enum Planted {
     ConsentAssumed,
     /// The core does not tell the restore to keep later writes, although the preview has promised it.
     CarryForgotten,
+    /// The status forgets that members were taken out, and so says that users are served.
+    FalselyServed,
+    /// The command exits at a halt that ends by itself.
+    ExitsEarly,
 }
 
 impl Planted {
@@ -148,6 +157,7 @@ impl Planted {
             Planted::WorkersUncounted
             | Planted::BaselineLate
             | Planted::AdmittedUnwatched
+            | Planted::ExitsEarly
             | Planted::ConsentAssumed => Story::Unattended,
             Planted::CarryForgotten => Story::Rollback,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
@@ -203,6 +213,7 @@ impl Planted {
             Planted::ProofUnread => Name::BackupBefore,
             Planted::StayUntold => Name::ChangesReverted,
             Planted::AbsentAwaited => Name::ServedAgain,
+            Planted::FalselyServed | Planted::ExitsEarly => Name::ClosingIsTrue,
             Planted::WorkersUncounted
             | Planted::BaselineLate
             | Planted::AdmittedUnwatched
@@ -210,6 +221,19 @@ impl Planted {
             | Planted::CarryForgotten => Name::NoWriteLost,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Name::SurvivesFailover
+            }
+        }
+    }
+}
+
+/// Changes the state from which a status is made.
+pub fn mislead_status(state: &mut Arc<State>) {
+    if is(Planted::FalselyServed)
+        && let Some(rollout) = &mut Arc::make_mut(state).rollout
+    {
+        for step in rollout.plan.every_step() {
+            if matches!(step.action.kind(), ActionKind::Drain | ActionKind::StopService) {
+                rollout.steps.entry(step.id).and_modify(|record| record.phase = StepPhase::Pending);
             }
         }
     }

@@ -5,9 +5,10 @@ use lockkeeper_core::{
     audit::Trail,
     ids::{LogIndex, MemberName, StepId},
     rollout::State,
+    view::{end::End, service::Users},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -48,10 +49,22 @@ pub enum Seen {
     Ended {
         why: String,
     },
+    /// What the leader's status says of a rollout that has halted or ended.
+    Closing(Claims),
     /// A line of the audit, as people get it; told by whoever applied it first.
     Audit {
         line: String,
     },
+}
+
+/// The typed claims of a closing text, and the result from which a command that follows the rollout takes its exit code.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Claims {
+    /// None: the command keeps following.
+    pub end: Option<End>,
+    pub users: Users,
+    /// The members that are said to be excluded.
+    pub without: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +111,7 @@ impl Watch {
             | Seen::Vote { .. }
             | Seen::Snapshot { .. }
             | Seen::Event { .. }
+            | Seen::Closing(_)
             | Seen::Audit { .. } => {}
         }
         inner.observations.push(Observation { at, who: who.clone(), seen });

@@ -9,6 +9,7 @@ mod audit_complete;
 mod backup_before;
 mod capacity_floor;
 mod changes_reverted;
+mod closing_is_true;
 mod destructive_once;
 mod drained_before_stop;
 mod gates_hold;
@@ -122,6 +123,7 @@ pub enum Name {
     ReplicationOff,
     SurvivesFailover,
     ServedAgain,
+    ClosingIsTrue,
 }
 
 impl Name {
@@ -196,6 +198,7 @@ impl Default for Invariants {
             Box::<replication_off::ReplicationOff>::default(),
             Box::<survives_failover::SurvivesFailover>::default(),
             Box::<served_again::ServedAgain>::default(),
+            Box::<closing_is_true::ClosingIsTrue>::default(),
         ];
         Self { all, broken: BTreeMap::new() }
     }

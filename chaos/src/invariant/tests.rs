@@ -1,5 +1,6 @@
 mod audit;
 mod automatic;
+mod closing;
 mod failover;
 mod left_out;
 

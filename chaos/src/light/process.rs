@@ -13,7 +13,7 @@ use crate::{
     plant::{self, Planted},
     process::{Process, chain},
     sim::SimDialer,
-    watch::Seen,
+    watch::{Claims, Seen},
 };
 use lockkeeper_agent::host::Host as _;
 use lockkeeper_agent::{
@@ -41,7 +41,7 @@ use lockkeeper_core::{
     time::LogTime,
     version::Version,
     view::{
-        self, Stamp,
+        self, Stamp, StatusView,
         rollback::{RollbackView, rollback, rollback_query},
     },
 };
@@ -157,6 +157,7 @@ async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
         () = reporting => Err(Ended::Part("the report")),
         () = inside.process.watch_group(local.follow(), trail) => Err(Ended::Part("the group")),
         () = beat(inside.clone()) => Err(Ended::Part("presence")),
+        () = follow(inside.clone()) => Err(Ended::Part("the terminal")),
         () = serve(inside.clone(), calls) => Err(Ended::Part("the server")),
     }
 }
@@ -181,6 +182,36 @@ async fn beat(inside: Arc<Inside>) {
             None => {}
         }
         inside.clock.sleep(limits::BEAT_EVERY).await;
+    }
+}
+
+/// Reads the leader's status as `upgrade` would, at each change and once a second. It sends nothing, so it changes no run.
+async fn follow(inside: Arc<Inside>) {
+    let Process { watch, now, me, .. } = &inside.process;
+    let mut views = inside.local.follow();
+    loop {
+        let mut view = View::clone(&views.borrow_and_update());
+        let is_current = view.leader.as_ref() == Some(me)
+            && watch.newest().is_none_or(|newest| newest.applied <= view.applied);
+        if is_current && view.state.rollout.as_ref().is_none_or(|rollout| rollout.halted().is_some()) {
+            plant::mislead_status(&mut view.state);
+            let status = inside.status_of(&view);
+            if let Some(mut rollout) = status.rollout.clone().filter(|rollout| rollout.closing.is_some()) {
+                rollout.continues &= !plant::is(Planted::ExitsEarly);
+                let excluded = status.members.iter().filter(|member| member.excluded.is_some());
+                let claims = Claims {
+                    end: rollout.end(status.stamp.as_of),
+                    users: view::service::users(&status, &rollout),
+                    without: excluded.map(|member| member.name.clone()).collect(),
+                };
+                watch.saw(now.ms(), me, Seen::Closing(claims));
+            }
+        }
+        tokio::select! {
+            biased;
+            changed = views.changed() => if changed.is_err() { return std::future::pending().await },
+            () = inside.clock.sleep(limits::BEAT_EVERY) => {}
+        }
     }
 }
 
@@ -240,7 +271,11 @@ impl Inside {
     }
 
     async fn status(&self) -> Result<String, Status> {
-        let view = self.read().await?;
+        let status = self.status_of(&*self.read().await?);
+        serde_json::to_string(&status).map_err(|error| Status::internal(error.to_string()))
+    }
+
+    fn status_of(&self, view: &View) -> StatusView {
         let stamp = Stamp {
             source: self.process.me.to_string(),
             as_of: self.clock.wall_ms(),
@@ -271,8 +306,7 @@ impl Inside {
             health: lockkeeper_coordinator::peers::sight::health(&view.state, &self.sightings.view(now)),
         });
         let voters = self.local.consensus().leadership().borrow().voter_names();
-        let status = view::status(&view.state, stamp, &voters, &self.sightings.view(now), &facts);
-        serde_json::to_string(&status).map_err(|error| Status::internal(error.to_string()))
+        view::status(&view.state, stamp, &voters, &self.sightings.view(now), &facts)
     }
 
     fn host(&self, member: &MemberName) -> FakeHost {
