@@ -38,7 +38,9 @@ fn a_halt_that_waits_for_an_agent_is_followed_to_the_end() {
     for (fails, ending) in [(false, End::Completed), (true, End::Failed)] {
         let mut scenario = scenario();
         if fails {
+            scenario.group.left = "25".into();
             fail(&mut scenario, ActionKind::UpgradeDatabase);
+            assert_eq!(scenario.until(ActionKind::RestoreDatabase).attempt.member, member("db1"));
         } else {
             scenario.until(ActionKind::Admit);
         }

@@ -376,3 +376,25 @@ fn time_in_service_between_refused_rollbacks_is_no_outage_and_the_halt_names_the
         }
     }
 }
+
+#[test]
+fn a_plan_discards_the_writes_that_kept_the_old_release_from_starting_in_the_trial() {
+    use crate::common::{UNATTENDED_SAMPLE, drive::Group};
+    use lockkeeper_core::{
+        plan::trial::{KeptWrites, RollbackTrial, Trial, TrialReport, TrialVerdict},
+        time::Millis,
+    };
+    let spec = crate::common::cluster_with(UNATTENDED_SAMPLE, "");
+    let planned = |rollback| {
+        let mut observed = crate::common::observed(&spec, "20.6.1", "23");
+        let report = TrialReport { rollback: Some(rollback), ..TrialReport::default() };
+        observed
+            .trials
+            .add(&main(), &Trial { report, ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) });
+        let to = crate::common::version("26.5.0");
+        Group::new(UNATTENDED_SAMPLE).planned(&observed, lockkeeper_core::plan::Strategy::Offline, &to, None)
+    };
+    let passed = planned(RollbackTrial::Passed(KeptWrites::new(1, ["tags".to_owned()].into())));
+    assert_eq!(passed.why_writes_are_discarded(&main()), None);
+    assert!(planned(RollbackTrial::OnlyWithoutWrites).why_writes_are_discarded(&main()).is_some());
+}

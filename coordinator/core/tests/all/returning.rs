@@ -12,7 +12,7 @@ use ActionKind::{
 };
 use lockkeeper_core::{
     ids::{Attempt, MemberName},
-    plan::{ActionKind, StepValue},
+    plan::{Action, ActionKind, StepValue},
     rollout::{Command, automatic::Recourse, command::HaltCause, late_stop, state::RevertState, why},
 };
 
@@ -80,13 +80,13 @@ fn one_that_fails_then_is_set_aside_and_the_release_stays() {
 fn after_an_abort_it_is_stopped_only_if_it_was_drained() {
     for is_drained in [false, true] {
         let mut scenario = scenario();
-        let (rollout, away) = (scenario.rollout().id, crate::common::member("n3"));
-        let step = scenario.until(if is_drained { StopService } else { Drain }).step.id;
-        if is_drained {
-            scenario.group.work(|group| group.assignments().iter().any(|own| own.attempt.member == away));
-        } else {
-            finish(&mut scenario, Drain, |_| Vec::new());
-        }
+        finish(&mut scenario, Drain, |_| Vec::new());
+        let begun = scenario.until(if is_drained { StopService } else { Drain });
+        let (rollout, step) = (begun.attempt.rollout, begun.step.id);
+        let away = match begun.step.action {
+            Action::Drain(server) => server.member,
+            _ => begun.attempt.member,
+        };
         dies(&mut scenario, &away);
         scenario.group.must(
             None,
