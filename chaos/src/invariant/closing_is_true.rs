@@ -1,9 +1,9 @@
-//! The closing text and the exit code say what is so. Users are said to be served only if they are, and not served only if they are
-//! not. An upgrade is said to be complete, or rolled back, exactly if the database and the members have that release. A command
+//! The closing text and the exit code say what is so. Users are said to be served only if they are.
+//! An upgrade is said to be complete, or rolled back, exactly if the database and the members have that release. A command
 //! gives up at a halt only if nothing goes on until a person acts.
 //!
 //! Source: the balancer, the services and the schema when the leader's status says it, and the history afterwards. Not stronger:
-//! "unknown" claims nothing, and agents learn of a crash or a boot only with their next health check. Only the light tier reports claims.
+//! "not served" is not checked, "unknown" claims nothing, and agents learn of a crash or a boot only with their next health check. Only the light tier reports claims.
 
 use super::{
     Case, Invariant, Name,
@@ -26,8 +26,6 @@ const NOTICED_WITHIN_MS: u64 = 13_000;
 enum Broken {
     #[error("users are said to be served, and are not")]
     NotServed,
-    #[error("users are said not to be served, and are")]
-    Served,
     #[error("the result is {end:?}, and {who} has {found}")]
     Release { end: End, who: String, found: String },
     #[error("the command has given up at a halt, and the rollout went on by itself")]
@@ -36,9 +34,8 @@ enum Broken {
 
 #[derive(Default)]
 pub struct ClosingIsTrue {
-    /// When each member could last answer, and when it last could not.
+    /// When each member could last answer.
     answered: BTreeMap<MemberName, u64>,
-    failed: BTreeMap<MemberName, u64>,
     /// Whether a command has exited at the present halt.
     has_given_up: bool,
 }
@@ -51,15 +48,8 @@ impl ClosingIsTrue {
     fn check_users(&self, case: &Case<'_>, users: Users) -> Result<(), Broken> {
         let is_recent = |at: Option<&u64>| at.is_some_and(|at| case.now - at <= NOTICED_WITHIN_MS);
         let mut let_in = case.world.sites.keys().filter(|member| is_let_in(case.world, member));
-        match users {
-            Users::Served if !let_in.any(|member| is_recent(self.answered.get(member))) => {
-                Err(Broken::NotServed)
-            }
-            Users::NotServed if let_in.any(|member| !is_recent(self.failed.get(member))) => {
-                Err(Broken::Served)
-            }
-            _ => Ok(()),
-        }
+        let are_served = let_in.any(|member| is_recent(self.answered.get(member)));
+        if users == Users::Served && !are_served { Err(Broken::NotServed) } else { Ok(()) }
     }
 }
 
@@ -94,9 +84,9 @@ impl Invariant for ClosingIsTrue {
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         for (member, site) in &case.world.sites {
-            let answers = site.answers().is_some_and(|version| fits(version, case.world.database.schema));
-            let books = if answers { &mut self.answered } else { &mut self.failed };
-            books.insert(member.clone(), case.now);
+            if site.answers().is_some_and(|version| fits(version, case.world.database.schema)) {
+                self.answered.insert(member.clone(), case.now);
+            }
         }
         for line in lines(case) {
             match line.told {

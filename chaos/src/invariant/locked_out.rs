@@ -7,6 +7,8 @@
 
 use super::{Case, Invariant, Name, history::LeftOut};
 use crate::world::{Fact, Login, Principal};
+use lockkeeper_core::ids::MemberName;
+use std::collections::BTreeSet;
 
 #[derive(Debug, thiserror::Error)]
 enum Broken {
@@ -15,14 +17,16 @@ enum Broken {
     #[error("a timer of release {0} wrote into schema {1}")]
     OldCode(String, u32),
     #[error("the door stands open while {0} may come in")]
-    Open(lockkeeper_core::ids::MemberName),
+    Open(MemberName),
     #[error("{0:?} has a session while {1} may come in")]
-    Inside(Principal, lockkeeper_core::ids::MemberName),
+    Inside(Principal, MemberName),
 }
 
 #[derive(Default)]
 pub struct LockedOut {
     left_out: LeftOut,
+    /// Those that are or were left out, and have not been switched since. One that is brought back still has its release at first.
+    behind: BTreeSet<MemberName>,
     /// The rows of a backup that was taken before any lockout.
     unprotected: Option<u64>,
     was_locked: bool,
@@ -36,11 +40,15 @@ impl Invariant for LockedOut {
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         let database = &case.world.database;
         self.left_out.learn(case);
+        self.behind.extend(case.world.sites.keys().filter(|member| self.left_out.has(member)).cloned());
         for line in case.lines {
             match (&line.fact, &line.site) {
                 (Fact::BackupTaken { rows, .. }, _) if !self.was_locked => self.unprotected = Some(*rows),
                 (Fact::LockedOut, _) => self.was_locked = true,
-                (Fact::TimerMisfit { version, schema }, Some(member)) if !self.left_out.has(member) => {
+                (Fact::Linked { .. }, Some(member)) if !self.left_out.has(member) => {
+                    self.behind.remove(member);
+                }
+                (Fact::TimerMisfit { version, schema }, Some(member)) if !self.behind.contains(member) => {
                     return Err(Broken::OldCode(version.clone(), *schema).into());
                 }
                 _ => {}

@@ -269,7 +269,7 @@ def late(reader: Page, actor: Page) -> dict:
         window.late = [];
         new MutationObserver(() => {
             const newest = document.querySelector("#events time");
-            if (newest.dataset.at !== window.seen) window.late.push(Date.now() - (window.seen = newest.dataset.at));
+            if (newest && newest.dataset.at !== window.seen) window.late.push(Date.now() - (window.seen = newest.dataset.at));
         }).observe(document.getElementById("events"), { subtree: true, childList: true, attributes: true });
         window.seen = document.querySelector("#events time").dataset.at;
     }""")

@@ -95,7 +95,13 @@ async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
 async fn a_session_that_came_after_the_lockout_does_not_stop_the_restore() {
     let (bed, mut rollout, _, before) = touched().await;
     let executor = bed.adapter("n1");
-    let mut visitor = session(&bed, spell("postgres", "root"));
+    bed.create_login("visitor");
+    bed.let_in("visitor");
+    let mut visitor = session(&bed, "visitor");
+    assert!(bed.superuser_runs(spell(
+        "revoke connect on database appdb from visitor",
+        "alter user visitor@'%' account lock"
+    )));
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     wait_for("the session is ended", || visitor.was_ended());
     assert_eq!(bed.server.sql("appdb", CONTENT), before);

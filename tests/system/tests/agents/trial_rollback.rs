@@ -38,7 +38,10 @@ fn a_trial_finds_what_keeps_a_release_from_starting_again() -> Result<()> {
 
     let (code, report) = tried(&site, &app, ["", ""])?;
     let kept = &report["rollback"]["passed"];
-    ensure!(code == 0 && kept["rows"].as_u64() > Some(0) && kept["no_place"] == json!(["tag"]), "{report:#}");
+    ensure!(
+        code == 0 && kept["rows"].as_u64() > Some(0) && kept["no_place"] == json!(["schema_version", "tag"]),
+        "{report:#}"
+    );
     ensure!(discards()?.is_null());
 
     let refuses_rows =
