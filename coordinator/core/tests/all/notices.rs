@@ -224,13 +224,13 @@ fn a_notice_does_not_call_users_unserved_behind_a_balancer_that_no_longer_obeys(
         view::{Sighting, service::Users},
     };
     let mut scenario = crate::common::scenario::Scenario { group: group("") };
-    let admit = scenario.until(ActionKind::Admit);
-    scenario.group.outcome(&admit.attempt, bad(None));
+    let check = scenario.until(ActionKind::Prove);
+    scenario.group.outcome(&check.attempt, bad(None));
     let now = drift::epoch(&scenario.group.state);
     let mut told = |code: &str, epoch: &str| {
         let changes = vec![crate::drift::change("front", code)];
         let drift = Some(Drift { epoch: epoch.to_owned(), changes, ..Drift::default() });
-        let seen = [(admit.attempt.member.clone(), Sighting { drift, ..Sighting::default() })].into();
+        let seen = [(check.attempt.member.clone(), Sighting { drift, ..Sighting::default() })].into();
         let mut facts = scenario.group.facts();
         facts.balancer_lost = drift::balancer_lost(&scenario.group.state, &seen);
         errands(&scenario.group.state, &facts, LogTime(scenario.group.clock))[0].notice.users

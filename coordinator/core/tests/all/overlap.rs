@@ -167,6 +167,9 @@ fn a_member_that_dies_in_its_switch_is_left_behind() {
     scenario.until(UpgradeDatabase);
     assert_eq!(running(&mut scenario, SwitchRelease).len(), 2);
     dies(&mut scenario, &member("job"));
+    // The end waits for its return.
+    scenario.group.clock += 60_000;
+    scenario.group.work(|_| false);
     assert_eq!(scenario.group.state.history[0].status().word(), "completed");
     assert!(scenario.group.state.excluded.contains_key(&member("job")));
 }
