@@ -11,6 +11,7 @@ use crate::{
     advisory::{CounterScope, TABLE_IDS},
     lockout::sessions::SAMPLE_GAP,
 };
+#[cfg(unix)]
 use std::collections::BTreeMap;
 
 /// How often a reading is tried again until nothing was written in its own second.
@@ -57,6 +58,7 @@ pub async fn uncounted(session: &MariadbSession, database: &str) -> Answer<Vec<(
 }
 
 /// When each table was last written, as far as the server knows.
+#[cfg(unix)]
 pub async fn times(session: &MariadbSession, database: &str) -> Answer<BTreeMap<String, String>> {
     let query = "select table_name, cast(update_time as char) from information_schema.tables
                  where table_schema = {database} and update_time is not null";
