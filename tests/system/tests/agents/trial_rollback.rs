@@ -30,7 +30,8 @@ fn a_trial_finds_what_keeps_a_release_from_starting_again() -> Result<()> {
     tool(&site, MIGRATION, 0)?;
     let app = fs::read_to_string(site.path().join("home/n1/1.0/app.sh"))?;
     let discards = || -> Result<Value> {
-        let file = site.path().join("tried.plan");
+        let directory = tempfile::tempdir()?;
+        let file = directory.path().join("tried.plan");
         let ran = site.group.run(&["plan", "--to", "2.0", "-o", &file.display().to_string()])?;
         ensure!([0, 2].contains(&ran.code), "{ran:?}");
         Ok(serde_json::from_slice::<Value>(&fs::read(file)?)?["policy"]["discards_writes"].take())
