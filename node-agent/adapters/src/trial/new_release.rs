@@ -96,7 +96,7 @@ impl Run<'_> {
         if started.result().is_err() {
             self.report(|report| report.start = Some(StartState::Unhealthy));
         }
-        self.judge(&started)?;
+        self.assess(&started)?;
         workers.retain(|worker| started.examined.workers.get(&worker.unit).is_some_and(Result::is_err));
         Ok((!workers.is_empty()).then_some(FailedWorkers { started, workers }))
     }
@@ -148,7 +148,7 @@ impl Run<'_> {
     }
 
     /// A worker fails the trial if the same one of the `old` release has worked.
-    pub(super) fn judge_workers(&self, failed: &FailedWorkers, old: &Examined) -> Outcome<()> {
+    pub(super) fn assess_workers(&self, failed: &FailedWorkers, old: &Examined) -> Outcome<()> {
         for (unit, result) in &failed.started.examined.workers {
             match result {
                 Ok(()) => {}
@@ -211,10 +211,10 @@ impl Run<'_> {
             (report.pages, report.smoke) =
                 (examined.pages.clone(), examined.smoke.as_ref().map(Result::is_ok));
         });
-        self.judge(first)
+        self.assess(first)
     }
 
-    fn judge(&self, started: &Started) -> Outcome<()> {
+    fn assess(&self, started: &Started) -> Outcome<()> {
         let Examined { busy, smoke, .. } = &started.examined;
         let smoke_is_missing =
             matches!(smoke, Some(Err(failure)) if failure.code == HostCode::CommandNotStarted.as_str());

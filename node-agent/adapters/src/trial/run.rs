@@ -164,7 +164,7 @@ impl Run<'_> {
         self.accept_unchanged_schema()?;
         let workers = failed_workers.as_ref().map_or(&[][..], |failed| &failed.workers);
         let old = self.roll_back(rehearsal, (&sandbox, migrated), workers).await?;
-        failed_workers.iter().try_for_each(|failed| self.judge_workers(failed, &old))?;
+        failed_workers.iter().try_for_each(|failed| self.assess_workers(failed, &old))?;
         Ok(told.join("; "))
     }
 
