@@ -26,21 +26,6 @@ fn started() -> Group {
     group
 }
 
-/// Goes on until an effect of this kind is handed out.
-fn until(group: &mut Group, kind: ActionKind) -> Assignment {
-    for _ in 0..200 {
-        group.lead();
-        let all = group.assignments();
-        if let Some(found) = all.iter().find(|a| a.step.action.kind() == kind) {
-            return found.clone();
-        }
-        for assignment in all {
-            group.finish(&assignment);
-        }
-    }
-    panic!("{kind} is never handed out");
-}
-
 fn refuse(group: &mut Group, assignment: &Assignment) {
     let text = "twin-group: the last effect is another group's".to_owned();
     let result = OutcomeResult::Failed { code: TWIN_GROUP.into(), text, verdict: None };
@@ -87,7 +72,7 @@ fn every_effect_on_a_shared_target_has_a_mark_of_its_own() {
 #[test]
 fn a_copy_does_not_make_the_originals_mark() {
     let mut group = started();
-    until(&mut group, ActionKind::Drain);
+    group.until(ActionKind::Drain);
     let (index, envelope) = group
         .log
         .iter()
@@ -119,7 +104,7 @@ fn a_refusal_halts_whatever_the_policy_allows() {
     plan.policy.max_failures = 10;
     plan.hash = lockkeeper_core::plan::hash(&plan);
     group.approve_and_start(&plan);
-    let drain = until(&mut group, ActionKind::Drain);
+    let drain = group.until(ActionKind::Drain);
     refuse(&mut group, &drain);
     let rollout = group.state.rollout.as_ref().unwrap();
     let cause = HaltCause::TwinGroup { step: drain.step.id };
@@ -142,18 +127,18 @@ fn a_refusal_halts_whatever_the_policy_allows() {
     // Once a person has settled it, the fencing table is asked again.
     let retry = Command::Retry { step: drain.step.id };
     group.must(Some(&person("ola", Role::Operator)), retry);
-    assert_eq!(until(&mut group, ActionKind::Drain).step.id, drain.step.id);
+    assert_eq!(group.until(ActionKind::Drain).step.id, drain.step.id);
 }
 
 #[test]
 fn a_refusal_is_said_in_the_place_of_an_earlier_cause() {
     let mut group = started();
-    until(&mut group, ActionKind::UpgradeDatabase);
+    group.until(ActionKind::UpgradeDatabase);
     let migrating_node = group.state.rollout.as_ref().unwrap().grants[&main_database()].member.clone();
     group.up.remove(&migrating_node);
     group.clock += 60_000;
     group.lead();
-    let close = until(&mut group, ActionKind::CloseGrant);
+    let close = group.until(ActionKind::CloseGrant);
     refuse(&mut group, &close);
     let rollout = group.state.rollout.as_ref().unwrap();
     assert!(matches!(&rollout.status(), Status::Halted { cause: HaltCause::TwinGroup { .. }, .. }));
@@ -169,7 +154,7 @@ fn a_refusal_is_said_in_the_place_of_an_earlier_cause() {
 fn the_remedy_names_a_step_that_is_still_failed() {
     let mut group = started();
     for kind in [ActionKind::UpgradeDatabase, ActionKind::CloseGrant] {
-        let step = until(&mut group, kind);
+        let step = group.until(kind);
         refuse(&mut group, &step);
     }
     let ola = person("ola", Role::Operator);
