@@ -144,7 +144,7 @@ impl Process {
         let mut node = RunningAgent::start(AgentParts {
             me: self.me.clone(),
             agent_version: BUILD.into(),
-            allowed: ActionKind::ALL.into_iter().collect(),
+            allowed: ActionKind::in_policies().collect(),
             group: Arc::new(EchoGroup::new(group.clone(), self.knobs.clone(), self.seed)),
             host: Arc::new(host),
             clock,

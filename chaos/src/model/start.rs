@@ -61,7 +61,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
             member: member.clone(),
             agent_version: "model".into(),
             feature: FEATURE,
-            actions: ActionKind::ALL.into_iter().collect(),
+            actions: ActionKind::in_policies().collect(),
         };
         commit(&mut state, None, command);
         let database = DatabaseFacts { identity: "7438/main".into(), schema: OLD.1.to_string() };

@@ -88,7 +88,7 @@ impl Log {
                 member,
                 agent_version: "test".into(),
                 feature: FEATURE,
-                actions: ActionKind::ALL.into_iter().collect(),
+                actions: ActionKind::in_policies().collect(),
             });
         }
         self.must(Command::Trust(TrustCommand::RaiseFloor { feature: FEATURE }));

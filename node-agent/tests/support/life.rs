@@ -47,7 +47,7 @@ impl Default for Plot {
             lying: false,
             syncs: None,
             group: Behaviour::default(),
-            allowed: ActionKind::ALL.into_iter().collect(),
+            allowed: ActionKind::in_policies().collect(),
             hours: 1,
             idle_seconds: 1,
         }

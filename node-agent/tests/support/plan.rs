@@ -47,7 +47,7 @@ pub fn sample(role: Role) -> (String, ClusterSpec, Plan) {
         incarnation: Incarnation(1),
         version: version.map(|text| Version::new(text).unwrap()),
         reachable: true,
-        actions: ActionKind::ALL.into_iter().collect(),
+        actions: ActionKind::in_policies().collect(),
         release: None,
     };
     let members = spec.members.keys().map(|name| (name.clone(), agent(Some("20.6.1"))));

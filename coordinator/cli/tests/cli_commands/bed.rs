@@ -276,7 +276,7 @@ pub fn plan_text(to: &str) -> String {
         incarnation: Incarnation(1),
         version: version.map(|v| Version::new(v).unwrap()),
         reachable: true,
-        actions: ActionKind::ALL.into_iter().collect(),
+        actions: ActionKind::in_policies().collect(),
         release: None,
     };
     let members = spec.members.keys().map(|m| (m.clone(), agent(Some("20.6.1"))));

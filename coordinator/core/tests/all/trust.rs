@@ -36,7 +36,7 @@ fn rejected(reply: Reply) -> Rejection {
 }
 
 fn announce(group: &mut Group, member: &str, feature: u32) -> Reply {
-    let actions = ActionKind::ALL.into_iter().collect();
+    let actions = ActionKind::in_policies().collect();
     let command =
         Command::Announce { member: name(member), agent_version: "0.2.0".to_owned(), feature, actions };
     group.commit(None, command)

@@ -40,7 +40,7 @@ pub(super) fn assign(
         return Err(Rejection::NotReady { step: id, waits_for });
     }
     check_who(rollout, &step, member)?;
-    if !able.contains(&step.action.kind()) {
+    if !able.contains(&step.action.kind().allowed_as()) {
         let reason = Cause::NotAnnounced { kind: step.action.kind() };
         return Err(Rejection::WrongMember { step: id, member: member.clone(), reason });
     }

@@ -243,7 +243,7 @@ impl Group {
     /// All agents are of a build that knows this feature level, and the group uses it.
     pub fn update_agents(&mut self, feature: u32) {
         for member in self.state.nodes.keys().cloned().collect::<Vec<_>>() {
-            let (agent_version, actions) = ("0.2.0".to_owned(), ActionKind::ALL.into_iter().collect());
+            let (agent_version, actions) = ("0.2.0".to_owned(), ActionKind::in_policies().collect());
             self.must(None, Command::Announce { member, agent_version, feature, actions });
         }
         if feature > self.state.floor() {

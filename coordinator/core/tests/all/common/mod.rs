@@ -82,7 +82,7 @@ pub fn observed(spec: &ClusterSpec, from: &str, schema: &str) -> Observed {
         incarnation: Incarnation(1),
         version,
         reachable: true,
-        actions: ActionKind::ALL.into_iter().collect(),
+        actions: ActionKind::in_policies().collect(),
         release: None,
     };
     let members = spec.members.keys().map(|m| (m.clone(), agent(Some(version(from)))));

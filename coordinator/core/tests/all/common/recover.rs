@@ -65,7 +65,7 @@ pub fn rejoin(group: &mut Group, name: &MemberName) {
             token: Some(hash),
         }),
     );
-    let actions = ActionKind::ALL.into_iter().collect();
+    let actions = ActionKind::in_policies().collect();
     let (agent_version, feature) = ("0.1.0".to_owned(), group.state.floor());
     group.must(None, Command::Announce { member: name.clone(), agent_version, feature, actions });
     group.up.insert(name.clone());
