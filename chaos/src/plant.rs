@@ -233,7 +233,10 @@ pub fn mislead_status(state: &mut Arc<State>) {
     {
         for step in rollout.plan.every_step() {
             if matches!(step.action.kind(), ActionKind::Drain | ActionKind::StopService) {
-                rollout.steps.entry(step.id).and_modify(|record| record.phase = StepPhase::Pending);
+                rollout
+                    .steps
+                    .entry(step.id)
+                    .and_modify(|record| (record.phase, record.attempt.0) = (StepPhase::Pending, 0));
             }
         }
     }

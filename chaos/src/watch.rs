@@ -63,6 +63,7 @@ pub struct Claims {
     /// None: the command keeps following.
     pub end: Option<End>,
     pub users: Users,
+    pub data: lockkeeper_core::rollout::closing::Data,
     /// The members that are said to be excluded.
     pub without: BTreeSet<String>,
 }

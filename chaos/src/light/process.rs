@@ -128,7 +128,7 @@ async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
     let mut node = RunningAgent::start(AgentParts {
         me,
         agent_version: "sim".into(),
-        allowed: ActionKind::ALL.into_iter().collect(),
+        allowed: ActionKind::in_policies().collect(),
         group: Arc::new(EchoGroup::new(group.clone(), process.knobs.clone(), process.seed)),
         host: Arc::new(host),
         clock: clock.clone(),
@@ -196,12 +196,16 @@ async fn follow(inside: Arc<Inside>) {
         if is_current && view.state.rollout.as_ref().is_none_or(|rollout| rollout.halted().is_some()) {
             plant::mislead_status(&mut view.state);
             let status = inside.status_of(&view);
-            if let Some(mut rollout) = status.rollout.clone().filter(|rollout| rollout.closing.is_some()) {
+            if let Some(mut rollout) = status.rollout.clone().filter(|rollout| rollout.closing.is_some())
+                && let Some(stored) =
+                    view.state.rollout.as_ref().or(view.state.history.back().map(AsRef::as_ref))
+            {
                 rollout.continues &= !plant::is(Planted::ExitsEarly);
                 let excluded = status.members.iter().filter(|member| member.excluded.is_some());
                 let claims = Claims {
                     end: rollout.end(status.stamp.as_of),
                     users: view::service::users(&status, &rollout),
+                    data: lockkeeper_core::rollout::closing::data(stored).0,
                     without: excluded.map(|member| member.name.clone()).collect(),
                 };
                 watch.saw(now.ms(), me, Seen::Closing(claims));

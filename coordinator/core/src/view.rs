@@ -199,6 +199,9 @@ pub struct RolloutView {
     /// Whether the present halt ends without an operator, at the latest when all agents answer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continues: bool,
+    /// Whether the site was found reopened by hand in the present halt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reopened: bool,
     /// What users have got since the upgrade or the rollback, while that is counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub responses: Option<crate::rollout::responses::Analysis>,
@@ -445,6 +448,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .filter(|s| s.state == StepState::Assigned)
             .map(|s| current(rollout, s))
             .collect(),
+        reopened: rollout.is_reopened_by_hand(),
         point_of_no_return: rollout.no_return().map(|t| t.0),
         outage_began: crate::rollout::automatic::outage_began(rollout).map(|time| time.0),
         outage_ended: completed

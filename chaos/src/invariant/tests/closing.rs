@@ -2,10 +2,17 @@
 
 use super::*;
 use crate::watch::Claims;
-use lockkeeper_core::view::{end::End, service::Users};
+use lockkeeper_core::{
+    rollout::closing::{Data, Lost},
+    view::{end::End, service::Users},
+};
 
 fn claim(scenario: &mut Scenario, end: End, users: Users) {
-    let seen = Seen::Closing(Claims { end: Some(end), users, without: [].into() });
+    claim_of_data(scenario, end, users, Data::MayBePartlyMigrated);
+}
+
+fn claim_of_data(scenario: &mut Scenario, end: End, users: Users, data: Data) {
+    let seen = Seen::Closing(Claims { end: Some(end), users, data, without: [].into() });
     scenario.look(&[Observation { at: 1, who: member("n1"), seen }], &[], &[]);
 }
 
@@ -14,10 +21,11 @@ fn is_caught(scenario: &Scenario) -> bool {
 }
 
 #[test]
-fn a_false_claim_that_users_are_served_is_seen() {
+fn a_false_claim_about_users_is_seen_in_both_directions() {
     for (admin, users, caught) in [
         (Admin::Ready, Users::Served, false),
         (Admin::Maint, Users::Served, true),
+        (Admin::Ready, Users::NotServed, true),
         (Admin::Maint, Users::NotServed, false),
         (Admin::Maint, Users::Unknown, false),
     ] {
@@ -42,6 +50,29 @@ fn a_result_that_names_the_wrong_release_is_seen_in_both_directions() {
         scenario.world.sites.values_mut().for_each(|site| site.link = link.to_owned());
         claim(&mut scenario, end, Users::Unknown);
         assert_eq!(is_caught(&scenario), caught, "{schema} {link} {end:?}");
+    }
+}
+
+#[test]
+fn a_false_claim_about_the_data_is_seen_in_both_directions() {
+    for (schema, lost, data, caught) in [
+        (OLD.1, 0, Data::Unmodified, false),
+        (NEW.1, 0, Data::Unmodified, true),
+        (NEW.1, 0, Data::Migrated, false),
+        (OLD.1, 0, Data::Migrated, true),
+        (OLD.1, 0, Data::Restored(Lost::Nothing), false),
+        (OLD.1, 1, Data::Restored(Lost::Nothing), true),
+        (OLD.1, 1, Data::Restored(Lost::Something), false),
+        (OLD.1, 0, Data::Restored(Lost::Something), true),
+    ] {
+        let mut scenario = Scenario::new();
+        scenario.look(&[], &[], &[]);
+        scenario.world.database.schema = schema;
+        scenario.world.database.rows -= lost;
+        let rows = scenario.world.database.rows;
+        scenario.look(&[], &[line("n1", Fact::Restored { set: "s".into(), rows })], &[]);
+        claim_of_data(&mut scenario, End::Halted, Users::Unknown, data);
+        assert_eq!(is_caught(&scenario), caught, "{schema} {lost} {data:?}");
     }
 }
 

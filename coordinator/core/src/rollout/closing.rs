@@ -24,6 +24,24 @@ use crate::{
 /// Characters of a failed step's own text that are repeated.
 const DETAIL_MAX: usize = 300;
 
+/// What a closing text claims of the databases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Data {
+    Unmodified,
+    MayBePartlyMigrated,
+    Migrated,
+    NotRestored,
+    Restored(Lost),
+}
+
+/// What it claims of the writes that came after the backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lost {
+    Nothing,
+    Unknown,
+    Something,
+}
+
 /// None while the rollout goes on. It holds no output of a program, so everybody may read it.
 pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) -> Option<String> {
     let (from, to) = (&rollout.plan.from, &rollout.plan.to);
@@ -81,7 +99,7 @@ pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) ->
     });
     let excluded =
         rollout.excluded_unasked().map(|member| format!("{member} did not answer, and was excluded."));
-    let data = [data(rollout)].into_iter().chain(super::files::not_restored(rollout));
+    let data = [data(rollout).1].into_iter().chain(super::files::not_restored(rollout));
     let data = data.chain(super::jobs::cut_off_text(rollout));
     Some(
         Vec::from_iter([result].into_iter().chain(aside).chain(excluded).chain(data).chain([users]))
@@ -149,41 +167,57 @@ fn cause(rollout: &Rollout, cause: &HaltCause) -> String {
     }
 }
 
-fn data(rollout: &Rollout) -> String {
+/// The claim about the databases, and its words.
+pub fn data(rollout: &Rollout) -> (Data, String) {
     let plan = &rollout.plan;
     let all_done = |steps: &[Step], kind| {
-        steps.iter().filter(|step| step.action.kind() == kind).all(|step| rollout.is_settled(step.id))
+        steps
+            .iter()
+            .filter(|step| step.action.kind() == kind && !step.ends_stay)
+            .all(|step| rollout.is_settled(step.id))
     };
     let is_untouched = |grant: &super::state::Grant| grant.verdict == Some(Verdict::Untouched);
-    let text = match rollout.way() {
-        _ if rollout.no_return().is_none() => "No database was migrated.",
+    let (claim, text) = match rollout.way() {
+        _ if rollout.no_return().is_none() => (Data::Unmodified, "No database was migrated."),
         crate::plan::Direction::Restore if all_done(&plan.restore, ActionKind::RestoreDatabase) => {
-            return restored(rollout);
+            let (lost, text) = restored(rollout);
+            return (Data::Restored(lost), text);
         }
-        crate::plan::Direction::Restore => "The backup is not restored yet.",
-        _ if all_done(&plan.steps, ActionKind::UpgradeDatabase) => "The database is migrated.",
-        _ if rollout.grants.values().all(is_untouched) => "The database was not modified.",
-        _ => "The database may be partly migrated; its backup is verified.",
+        crate::plan::Direction::Restore => (Data::NotRestored, "The backup is not restored yet."),
+        // Only the end of the attempt shows what the database has.
+        _ if all_done(&plan.steps, ActionKind::UpgradeDatabase)
+            && all_done(&plan.steps, ActionKind::CloseGrant) =>
+        {
+            (Data::Migrated, "The database is migrated.")
+        }
+        _ if rollout.grants.values().all(is_untouched) => {
+            (Data::Unmodified, "The database was not modified.")
+        }
+        _ => (Data::MayBePartlyMigrated, "The database may be partly migrated; its backup is verified."),
     };
-    text.to_owned()
+    (claim, text.to_owned())
 }
 
-fn restored(rollout: &Rollout) -> String {
+fn restored(rollout: &Rollout) -> (Lost, String) {
     let mut databases = rollout.plan.targets.databases.keys();
     let is_unknown =
         databases.any(|name| matches!(rollout.other_writes(name), Some(OtherWrites::Unknown(_))));
     // Only an automatic rollback counts what workers wrote before any user was admitted.
     let was_counted =
         rollout.automatic.cause.is_some() || !rollout.has_tried(ActionKind::Unlock) || rollout.has_served();
-    let lost = match (loss(rollout), exempt::discarded(rollout).join(", ")) {
-        (Loss::Rows(0), _) if is_unknown || !was_counted => "no write is known to be lost".to_owned(),
-        (Loss::Rows(0), tables) if tables.is_empty() => "no write was lost".to_owned(),
-        (Loss::Rows(0), tables) => {
-            format!("only the release's own writes to {} were discarded", public(&tables))
+    let (claim, lost) = match (loss(rollout), exempt::discarded(rollout).join(", ")) {
+        (Loss::Rows(0), _) if is_unknown || !was_counted => {
+            (Lost::Unknown, "no write is known to be lost".to_owned())
         }
-        (Loss::Rows(1), _) => "1 row that was written later is discarded".to_owned(),
-        (Loss::Rows(rows), _) => format!("{rows} rows that were written later are discarded"),
-        (Loss::Uncounted, _) => "what was written later is discarded".to_owned(),
+        (Loss::Rows(0), tables) if tables.is_empty() => (Lost::Nothing, "no write was lost".to_owned()),
+        (Loss::Rows(0), tables) => {
+            (Lost::Something, format!("only the release's own writes to {} were discarded", public(&tables)))
+        }
+        (Loss::Rows(1), _) => (Lost::Something, "1 row that was written later is discarded".to_owned()),
+        (Loss::Rows(rows), _) => {
+            (Lost::Something, format!("{rows} rows that were written later are discarded"))
+        }
+        (Loss::Uncounted, _) => (Lost::Unknown, "what was written later is discarded".to_owned()),
     };
     let missing = rollout
         .plan
@@ -193,10 +227,12 @@ fn restored(rollout: &Rollout) -> String {
         .filter_map(|name| rollout.outputs.get(&StepValue::NotRestored.of(name)));
     let missing = Vec::from_iter(missing.flat_map(|lines| lines.lines()).map(public)).join("; ");
     let all = &rollout.plan.targets.databases;
-    let mut sentences = Vec::from_iter(all.keys().filter_map(|name| carried(rollout, name)));
+    let (claims, mut sentences): (Vec<_>, Vec<_>) =
+        all.keys().filter_map(|name| carried(rollout, name)).unzip();
+    let others = (sentences.len() < all.len()).then_some(claim);
     match sentences.len() {
         0 if missing.is_empty() => {
-            return format!("The database is as it was before the upgrade, and {lost}.");
+            return (claim, format!("The database is as it was before the upgrade, and {lost}."));
         }
         0 => sentences.push(format!("The backup is restored, and {lost}.")),
         some if some < all.len() => {
@@ -205,29 +241,31 @@ fn restored(rollout: &Rollout) -> String {
         _ => {}
     }
     sentences.extend((!missing.is_empty()).then(|| format!("NOT as before the upgrade: {missing}.")));
-    sentences.join(" ")
+    (claims.into_iter().chain(others).max().unwrap_or(claim), sentences.join(" "))
 }
 
 /// What became of the later writes to a database whose restore has kept them.
-fn carried(rollout: &Rollout, database: &DatabaseName) -> Option<String> {
+fn carried(rollout: &Rollout, database: &DatabaseName) -> Option<(Lost, String)> {
     let report = rollout.carried(database)?;
     if report.unmodified {
-        return Some(format!(
-            "The migration had not changed {database}, so it stays as it is, and no write was lost."
-        ));
+        let text =
+            format!("The migration had not changed {database}, so it stays as it is, and no write was lost.");
+        return Some((Lost::Nothing, text));
     }
     let others =
         rollout.has_other_writes(database).then(|| "what others wrote during the lockout".to_owned());
     let rows = report.loses_rows().then(|| public(&report.losses().replace(char::is_control, "?")));
-    let lost = match Vec::from_iter(rows.into_iter().chain(others)).join(", and ") {
-        lost if !lost.is_empty() => format!("LOST, and only in the failed database: {lost}"),
+    let (claim, lost) = match Vec::from_iter(rows.into_iter().chain(others)).join(", and ") {
+        lost if !lost.is_empty() => {
+            (Lost::Something, format!("LOST, and only in the failed database: {lost}"))
+        }
         _ if !report.new_columns.is_empty() => {
-            "Only values in new columns stay in the failed database".to_owned()
+            (Lost::Nothing, "Only values in new columns stay in the failed database".to_owned())
         }
         _ if matches!(rollout.other_writes(database), Some(OtherWrites::Unknown(_))) => {
-            "No write is known to be lost".to_owned()
+            (Lost::Unknown, "No write is known to be lost".to_owned())
         }
-        _ => "No write was lost".to_owned(),
+        _ => (Lost::Nothing, "No write was lost".to_owned()),
     };
-    Some(format!("The rollback of {database} has kept {}. {lost}.", report.kept_rows()))
+    Some((claim, format!("The rollback of {database} has kept {}. {lost}.", report.kept_rows())))
 }

@@ -52,7 +52,7 @@ pub enum Service {
     Undecided,
     Serving,
     Drained,
-    /// It has not passed its health check since its start.
+    /// It gets requests, and has not been checked since its start.
     Starting,
     Stopped,
     Unhealthy,
@@ -65,6 +65,12 @@ impl Service {
             Service::Drained if lost => Service::Uncontrolled,
             other => other,
         }
+    }
+
+    /// Whether nothing has shown that it serves, and nothing that it does not.
+    const fn may_serve(self) -> bool {
+        use Service::{Starting, Stopping, Uncontrolled, Undecided, Unknown};
+        matches!(self, Unknown | Uncontrolled | Undecided | Stopping | Starting)
     }
 
     /// Completes "the member is …".
@@ -89,12 +95,7 @@ impl Users {
         let members = Vec::from_iter(members);
         if members.contains(&Service::Serving) {
             Users::Served
-        } else if members.iter().any(|member| {
-            matches!(
-                member,
-                Service::Unknown | Service::Uncontrolled | Service::Undecided | Service::Stopping
-            )
-        }) {
+        } else if members.iter().any(|member| member.may_serve()) {
             Users::Unknown
         } else {
             Users::NotServed
@@ -198,6 +199,10 @@ fn is_stopping(rollout: &RolloutView, member: &str) -> bool {
 fn is_undecided(rollout: &RolloutView, member: &str) -> bool {
     let moves = |step: &&StepView| step.is(ActionKind::Drain) || step.is(ActionKind::Admit);
     let mut own = rollout.steps.iter().filter(moves).filter(|step| picture::concerns(step, member));
-    let last = own.rfind(|step| ![StepState::Pending, StepState::NotNeeded].contains(&step.state));
+    // One that is to be retried is pending again. So is one that a person has undone, but there the site was looked at.
+    let is_retried = |step: &StepView| step.attempts > 0 && !rollout.reopened;
+    let last = own.rfind(|step| {
+        step.state != StepState::NotNeeded && (step.state != StepState::Pending || is_retried(step))
+    });
     rollout.state == RolloutState::Halted && last.is_some_and(|step| step.state != StepState::Done)
 }

@@ -115,3 +115,43 @@ fn a_drained_member_may_serve_once_its_balancer_no_longer_obeys() {
     view.changes.push(change("front", SiteChange::BALANCER_LOST));
     assert_eq!(users(&view, &rollout), Users::Unknown);
 }
+
+#[test]
+fn a_started_member_that_is_not_drained_may_serve_before_it_is_checked() {
+    let mut scenario = Scenario::new(|_| {});
+    scenario.until(ActionKind::Prove);
+    let facts = scenario.group.facts();
+    let view =
+        status(&scenario.group.state, crate::page::stamp(&scenario.group), &[], &Default::default(), &facts);
+    let mut rollout = view.rollout.clone().unwrap();
+    assert_eq!(users(&view, &rollout), Users::NotServed);
+    rollout.steps.retain(|step| !step.is(ActionKind::Drain));
+    assert_eq!(users(&view, &rollout), Users::Unknown);
+}
+
+#[test]
+fn a_member_whose_failed_drain_is_to_be_retried_is_not_said_to_serve() {
+    let mut scenario = Scenario::new(|_| {});
+    scenario.until(ActionKind::Drain);
+    let facts = scenario.group.facts();
+    let view =
+        status(&scenario.group.state, crate::page::stamp(&scenario.group), &[], &Default::default(), &facts);
+    let mut rollout = view.rollout.clone().unwrap();
+    rollout.state = lockkeeper_core::view::RolloutState::Halted;
+    for (attempts, told) in [(0, Users::Served), (1, Users::Unknown)] {
+        for drain in rollout.steps.iter_mut().filter(|step| step.is(ActionKind::Drain)) {
+            (drain.state, drain.attempts) = (lockkeeper_core::view::StepState::Pending, attempts);
+        }
+        assert_eq!(users(&view, &rollout), told);
+    }
+}
+
+#[test]
+fn a_database_is_called_migrated_only_once_the_end_of_the_attempt_is_verified() {
+    use lockkeeper_core::rollout::closing::{Data, data};
+    let mut scenario = Scenario::new(|_| {});
+    let close = scenario.until(ActionKind::CloseGrant);
+    assert_eq!(data(scenario.rollout()).0, Data::MayBePartlyMigrated);
+    scenario.group.finish(&close);
+    assert_eq!(data(scenario.rollout()).0, Data::Migrated);
+}
