@@ -34,10 +34,13 @@ impl HoldTarget {
     pub fn lines(&self) -> Vec<String> {
         match self {
             Self::Haproxy(backend, _) => crate::haproxy::edit::all_lines(backend),
-            Self::Nginx(..) => vec![format!(
-                "{}   (in each location that uses it)",
-                crate::nginx::hold_line("proxy_read_timeout")
-            )],
+            Self::Nginx(..) => vec![
+                format!(
+                    "{}   (in each location that uses it)",
+                    crate::nginx::hold_line("proxy_read_timeout")
+                ),
+                "worker_connections and worker_rlimit_nofile   (for 13,000 waiting requests)".to_owned(),
+            ],
         }
     }
 }

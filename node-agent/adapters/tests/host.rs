@@ -31,6 +31,8 @@ mod front;
 mod health_url;
 #[path = "host/hold.rs"]
 mod hold;
+#[path = "host/hold_harm.rs"]
+mod hold_harm;
 #[path = "host/hold_setup.rs"]
 mod hold_setup;
 #[path = "host/in_place.rs"]

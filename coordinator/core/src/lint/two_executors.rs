@@ -11,7 +11,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let named: BTreeSet<_> =
             case.plan.policy.executors.iter().filter(|(t, _)| *t == target).flat_map(|(_, e)| e).collect();
         let is_local = matches!(&target, crate::step::SharedTarget::Balancer(name)
-            if case.plan.targets.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
+            if case.plan.targets.balancers.get(name).is_some_and(|spec| spec.kind.is_set_by_reload()));
         // The plan has a warning of its own for that agent.
         let is_sole = case.plan.policy.sole_agents().any(|(_, member)| named.contains(member));
         if named.is_empty() {

@@ -1,7 +1,7 @@
 //! What a plan promises for the time after its completion; `rollout::after_completion` keeps that promise.
 
 use super::{Plan, Strategy};
-use crate::{spec::BalancerKind, time::Millis};
+use crate::{spec::Counting, time::Millis};
 
 impl Plan {
     /// For how long at most a completed upgrade is rolled back automatically. Only HAProxy counts each member's answers; an
@@ -13,7 +13,7 @@ impl Plan {
             && self.adopt.is_none()
             && (self.strategy == Strategy::Rolling || !self.restore.is_empty())
             && !balancers.is_empty()
-            && balancers.values().all(|spec| matches!(spec.kind, BalancerKind::Haproxy { .. }));
+            && balancers.values().all(|spec| spec.kind.capabilities().counts == Counting::PerServer);
         applies.then_some(Millis::from_secs(3600))
     }
 }

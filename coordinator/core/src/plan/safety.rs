@@ -181,7 +181,7 @@ fn candidates(
     let ready = candidates.iter().filter(in_order).count();
     let list = named.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ");
     let is_local = matches!(target, SharedTarget::Balancer(name)
-        if input.cluster.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
+        if input.cluster.balancers.get(name).is_some_and(|spec| spec.kind.is_set_by_reload()));
     // LK2084 says more.
     let is_sole = input.strategy.locks_out()
         && !input.adopt

@@ -142,7 +142,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     {
         inputs.insert(SOLE_AGENT.to_owned(), String::new());
     }
-    inputs.extend(rollout.hold_input(step));
+    inputs.extend(rollout.hold_inputs(step));
     inputs.extend(super::backup_jobs::input(state, step));
     inputs.extend(super::evidence::input(state, rollout, step));
     inputs.extend(super::exempt::input(rollout, step));

@@ -26,6 +26,7 @@ use super::{
     apply::{failed_steps, may_regrant},
     aside,
     command::{HaltCause, Verdict},
+    excluded::about,
     loss, other_writes,
     outage::users_out,
     reinstate,
@@ -413,15 +414,23 @@ pub(super) fn outage_limit(rollout: &Rollout) -> Option<Millis> {
     Some(Millis(limit.0.saturating_add(rollback.min(limit.0))))
 }
 
-/// For the longest outage and for `status`. A drain is part of the outage once it is done.
+/// For the longest outage and for `status`. A drain is part of the outage once it is done, from when its member left the balancer.
 pub(crate) fn outage_began(rollout: &Rollout) -> Option<LogTime> {
     let served_until = rollout.served_until();
-    let steps = rollout.plan.steps.iter().filter(|s| s.phase == Phase::Outage && Some(s.id) > served_until);
+    // Nobody waits for the stop of a member that was drained ahead.
+    let ahead = rollout.plan.steps.iter().filter(|s| s.stage == Step::AHEAD && served_until.is_some());
+    let ahead = BTreeSet::from_iter(ahead.filter_map(about));
+    let steps = rollout.plan.steps.iter().filter(|s| {
+        s.phase == Phase::Outage
+            && Some(s.id) > served_until
+            && about(s).is_none_or(|member| !ahead.contains(member))
+    });
     let began = |step: &Step| match rollout.phase(step.id)? {
-        StepPhase::Done { began, .. } => Some(*began),
-        StepPhase::Assigned { at, .. } => {
-            (!matches!(step.action.kind(), ActionKind::Drain | ActionKind::MaintenanceOn)).then_some(*at)
-        }
+        _ if step.action.kind() == ActionKind::MaintenanceOn => None,
+        StepPhase::Done { began, ended, .. } => Some(LogTime(
+            began.0.saturating_add(rollout.drain_figures(step.id).served_ms).min(began.0.max(ended.0)),
+        )),
+        StepPhase::Assigned { at, .. } => (step.action.kind() != ActionKind::Drain).then_some(*at),
         StepPhase::Pending | StepPhase::Failed { .. } | StepPhase::NotNeeded => None,
     };
     steps.filter_map(began).min()

@@ -3,7 +3,7 @@
 use super::{Rollout, StepPhase, state::TemporaryChange};
 use crate::{
     ids::{BalancerName, MemberName, StepId, Token},
-    plan::{Action, ActionKind, ChangeKey, Step, Target},
+    plan::{Action, ActionKind, ChangeKey, Phase, Step, Target},
     spec::BalancerSpec,
     step::SharedTarget,
     time::Millis,
@@ -13,6 +13,12 @@ use std::fmt;
 
 /// The input that names the open hold of a step's balancer.
 pub const OPEN: &str = "hold.open";
+
+/// The input of the drains with which an upgrade's outage begins. Their members first go on serving while downloads end.
+pub const BEGINS_OUTAGE: &str = "hold.begins-outage";
+
+/// The output with a drain's [`DrainFigures`]; the step's number follows.
+pub const DRAINED: &str = "hold.drained.";
 
 /// The output with a hold's [`HoldFigures`]; the step's number follows.
 pub const FIGURES: &str = "hold.figures.";
@@ -50,9 +56,23 @@ impl Rollout {
             && !super::automatic::needs_operator(self)
     }
 
-    pub(super) fn hold_input(&self, step: &Step) -> Option<(String, String)> {
-        let balancer = super::excluded::worked(step).filter(|_| !step.ends_stay)?;
-        Some((OPEN.to_owned(), self.hold_at(balancer)?.0))
+    pub(super) fn hold_inputs(&self, step: &Step) -> Vec<(String, String)> {
+        let balancer = super::excluded::worked(step).filter(|_| !step.ends_stay);
+        let Some((id, _)) = balancer.and_then(|balancer| self.hold_at(balancer)) else { return Vec::new() };
+        // With several balancers, the users of one would be held while the downloads of another end.
+        let begins_outage = step.action.kind() == ActionKind::Drain
+            && step.phase == Phase::Outage
+            && Some(step.id) > self.plan.last_ahead()
+            && self.plan.steps.iter().any(|forward| forward.id == step.id)
+            && self.plan.targets.balancers.len() == 1;
+        let first = begins_outage.then(|| (BEGINS_OUTAGE.to_owned(), String::new()));
+        first.into_iter().chain([(OPEN.to_owned(), id)]).collect()
+    }
+
+    /// Zeros for any other step.
+    pub(super) fn drain_figures(&self, step: StepId) -> DrainFigures {
+        let json = self.outputs.get(&format!("{DRAINED}{}", step.0));
+        json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
     }
 
     /// The last step during which a member still served. None if the members that were to do so were out already.
@@ -108,13 +128,26 @@ impl Rollout {
         let outputs = self.outputs.iter().filter(|(key, _)| key.starts_with(FIGURES));
         let all: Option<Vec<HoldFigures>> =
             outputs.map(|(_, json)| serde_json::from_slice(json.as_bytes()).ok()).collect();
-        all?.into_iter().reduce(|a, b| HoldFigures {
+        let cut =
+            self.plan.every_step().map(|step| self.drain_figures(step.id).cut).fold(0, u64::saturating_add);
+        let sum = all?.into_iter().reduce(|a, b| HoldFigures {
             held: a.held.saturating_add(b.held),
             longest_wait_ms: a.longest_wait_ms.max(b.longest_wait_ms),
             failed: a.failed.saturating_add(b.failed),
             reloads: a.reloads.saturating_add(b.reloads),
-        })
+            cut: 0,
+        });
+        sum.map(|sum| HoldFigures { cut, ..sum })
     }
+}
+
+/// What users met during one drain of a hold.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrainFigures {
+    /// For how long after the step's start its member went on serving.
+    pub served_ms: u64,
+    /// Open connections that it ended.
+    pub cut: u64,
 }
 
 /// What users met during a hold.
@@ -129,6 +162,9 @@ pub struct HoldFigures {
     /// How often HAProxy was reloaded or restarted meanwhile. Requests that waited at that moment count as failed.
     #[serde(default)]
     pub reloads: u64,
+    /// Open connections that the drains ended: WebSockets, streams, and requests that outlasted their time.
+    #[serde(default)]
+    pub cut: u64,
 }
 
 impl fmt::Display for HoldFigures {
@@ -137,6 +173,11 @@ impl fmt::Display for HoldFigures {
         match self.held {
             0 => write!(f, "none held, {} failed", self.failed)?,
             held => write!(f, "{held} held for at most {longest}, {} failed", self.failed)?,
+        }
+        match self.cut {
+            0 => {}
+            1 => f.write_str("; 1 open connection was ended")?,
+            count => write!(f, "; {count} open connections were ended")?,
         }
         match self.reloads {
             0 => Ok(()),

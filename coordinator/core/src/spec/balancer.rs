@@ -106,14 +106,52 @@ pub enum BalancerKind {
     },
 }
 
+/// What Lockkeeper can do with a kind of balancer. Readers, planner and rules ask here and keep no list of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BalancerCapabilities {
+    /// Whether requests can wait in it during an outage.
+    pub holds: bool,
+    pub control: Control,
+    pub counts: Counting,
+}
+
+/// How a server is taken out and put back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Control {
+    /// Any executor sends the balancer a command.
+    Command,
+    /// The agent on the balancer's host, its only executor, edits a file and reloads it.
+    Reload,
+    /// Each member's own agent sets its server, as the log orders.
+    Members,
+}
+
+/// How the responses are counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Counting {
+    None,
+    /// From the end of an access log, which does not tell the servers apart.
+    WholeSite,
+    /// Exactly, and for each server.
+    PerServer,
+}
+
 impl BalancerKind {
-    /// Whether only the agent on the balancer's host can be its executor.
-    pub const fn has_one_executor(&self) -> bool {
-        matches!(self, Self::Nginx { .. })
+    pub const fn capabilities(&self) -> BalancerCapabilities {
+        let (holds, control, counts) = match self {
+            Self::Haproxy { .. } => (true, Control::Command, Counting::PerServer),
+            Self::Nginx { .. } => (true, Control::Reload, Counting::WholeSite),
+            Self::Program { .. } | Self::Apache { .. } => (false, Control::Command, Counting::None),
+            Self::Health { .. } | Self::Nlb { .. } => (false, Control::Members, Counting::None),
+        };
+        BalancerCapabilities { holds, control, counts }
     }
 
-    /// Whether each member's own agent sets its server, as the log orders.
+    pub const fn is_set_by_reload(&self) -> bool {
+        matches!(self.capabilities().control, Control::Reload)
+    }
+
     pub const fn is_set_by_members(&self) -> bool {
-        matches!(self, Self::Health { .. } | Self::Nlb { .. })
+        matches!(self.capabilities().control, Control::Members)
     }
 }

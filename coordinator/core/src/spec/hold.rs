@@ -18,6 +18,9 @@ impl Hold {
     /// The server in HAProxy's backend at which they wait.
     pub const SERVER: &str = "hold";
 
+    /// The server in HAProxy's backend that leads large requests to the gate.
+    pub const UPLOADS: &str = "hold-uploads";
+
     /// The longest derived budget, which `setup` prepares balancers for. Browsers give up after about as long.
     pub const AUTO_MAX: Millis = Millis::from_secs(300);
 
@@ -41,6 +44,9 @@ impl Hold {
     pub fn pace_limit(self) -> Millis {
         self.budget.min(if self.auto { Self::AUTO_PACE_MAX } else { Self::PACE_MAX })
     }
+
+    /// The time-out for an answer that covers the longest derived budget and its release.
+    pub const TIMEOUT_SECONDS: u64 = (Self::AUTO_MAX.0 + Self::AUTO_PACE_MAX.0) / 1000 + 5;
 
     /// For how many seconds the balancer's own configuration must let a request wait.
     pub const fn configured_seconds(self) -> u64 {

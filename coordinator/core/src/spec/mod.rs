@@ -19,7 +19,7 @@ mod voters;
 pub mod window;
 
 pub use accounts::{Accounts, CommandKind};
-pub use balancer::{BalancerKind, BalancerSpec};
+pub use balancer::{BalancerCapabilities, BalancerKind, BalancerSpec, Control, Counting};
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
 pub use engine::{BackupMethodKind, Capabilities, Engine, Instances, TEMPORARY_GROUP};

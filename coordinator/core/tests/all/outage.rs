@@ -2,16 +2,25 @@
 
 use crate::common::{
     UNATTENDED_SAMPLE,
-    drive::{Group, bad, person},
+    drive::{Group, bad, good, person},
     member,
     scenario::Scenario,
 };
 use lockkeeper_core::{
     identity::Role,
     plan::{ActionKind, Phase, PlanReport},
-    rollout::{Command, Owner, advice::Choice, notices::Notice, why},
+    rollout::{
+        Command, OutcomeResult, Owner,
+        advice::Choice,
+        hold::{BEGINS_OUTAGE, DRAINED, DrainFigures, FIGURES, HoldFigures},
+        notices::Notice,
+        why,
+    },
     time::{LogTime, Millis},
-    view::service::{Users, errands},
+    view::{
+        rollout_view,
+        service::{Users, errands},
+    },
 };
 
 fn scenario(policy: &str, hold: &str) -> Scenario {
@@ -100,6 +109,10 @@ fn the_outage_of_a_later_rollback_counts_from_its_own_start() {
     scenario.group.must(Some(&person("bea", Role::Approver)), approve);
     let back = Command::Rollback { rollout, reason: "slow".into(), accept_loss: true };
     scenario.group.must(Some(&person("ola", Role::Operator)), back);
+    assert!(
+        !scenario.until(ActionKind::Drain).inputs.contains_key(BEGINS_OUTAGE),
+        "a rollback waits for no download"
+    );
     scenario.until(ActionKind::RestoreDatabase);
     assert_eq!(after(&mut scenario, 29), []);
     assert_eq!(codes(&after(&mut scenario, 2)), ["hold-spent"]);
@@ -113,6 +126,39 @@ fn a_hold_is_in_force_until_the_step_that_ends_it_begins() {
     scenario.group.finish(&migration);
     scenario.until(ActionKind::MaintenanceOff);
     assert!(!scenario.rollout().holds_for(&member("db1"))[0].in_force);
+}
+
+#[test]
+fn the_outage_begins_when_the_last_member_leaves_and_not_while_it_finishes_downloads() {
+    let mut scenario = scenario("", "hold = '30s'");
+    let mut drain = scenario.until(ActionKind::Drain);
+    while !drain.inputs.contains_key(BEGINS_OUTAGE) {
+        assert_eq!(drain.step.stage, lockkeeper_core::plan::Step::AHEAD);
+        scenario.group.finish(&drain);
+        drain = scenario.until(ActionKind::Drain);
+    }
+    let began = scenario.group.clock;
+    assert_eq!(after(&mut scenario, 61), []);
+    let with = |assignment, key: String, json| {
+        let mut result = good(assignment);
+        let OutcomeResult::Done { outputs, .. } = &mut result else { unreachable!() };
+        outputs.insert(key, json);
+        result
+    };
+    let figures = serde_json::to_string(&DrainFigures { served_ms: 60_000, cut: 2 }).unwrap();
+    scenario
+        .group
+        .commit(None, Command::RecordChange { attempt: drain.attempt.clone(), captured: "ready".into() });
+    scenario.group.outcome(&drain.attempt, with(&drain, format!("{DRAINED}{}", drain.step.id.0), figures));
+    assert!(rollout_view(scenario.rollout()).outage_began.unwrap().abs_diff(began + 60_000) < 1000);
+    assert_eq!(after(&mut scenario, 1), []);
+
+    let (off, figures) =
+        (scenario.until(ActionKind::MaintenanceOff), HoldFigures { held: 5, ..HoldFigures::default() });
+    scenario
+        .group
+        .outcome(&off.attempt, with(&off, format!("{FIGURES}1"), serde_json::to_string(&figures).unwrap()));
+    assert_eq!(scenario.rollout().hold_figures(), Some(HoldFigures { cut: 2, ..figures }));
 }
 
 /// Whether the rollout halts when the new release has been starting until the outage has lasted so long. Its migration took `slowness`

@@ -1,12 +1,15 @@
 //! Adding the lines of a hold, and taking them out again. Every change is marked by a comment, and no other byte changes.
 
 use super::{
-    ABORT_LINE, Backend, Line, RETRY_AFTER_LINE, SERVER_LINE, lines, names_retry_after, oldest_first,
+    ABORT_LINE, Backend, Line, RETRY_AFTER_LINE, SERVER_LINE, lines, names_retry_after, oldest_first, uploads,
 };
 use lockkeeper_core::spec::Hold;
 
 /// Ends a line that all backends share.
 const SHARED: &str = "  # added by Lockkeeper";
+
+/// A version of HAProxy that takes all lines.
+const RECENT: &str = "2.4";
 
 fn added(backend: &str) -> String {
     format!("{SHARED} for {backend}")
@@ -21,8 +24,11 @@ fn replaced(backend: &str) -> String {
 pub fn all_lines(backend: &str) -> Vec<String> {
     let bare = Backend::default();
     let values = bare.too_low(Hold::AUTO_MAX.0 / 1000).map(|(key, value)| format!("{key} {value}"));
-    let rest = [RETRY_AFTER_LINE.to_owned(), oldest_first(backend), SERVER_LINE.to_owned()];
-    values.chain(rest).chain([format!("{ABORT_LINE}   (in defaults)")]).collect()
+    let rules = [RETRY_AFTER_LINE.to_owned(), oldest_first(backend)]
+        .into_iter()
+        .chain(uploads::rules(backend, RECENT));
+    let last = [SERVER_LINE.to_owned(), uploads::server_line(), format!("{ABORT_LINE}   (in defaults)")];
+    values.chain(rules).chain(uploads::route(RECENT)).chain(last).collect()
 }
 
 /// The files, line by line with the line ends. What is inserted joins its neighbour, so that the numbers stay.
@@ -38,7 +44,10 @@ impl Texts {
     }
 
     fn before(&mut self, line: &Line, new: &str) {
-        self.edit(line, |old, newline| format!("{new}{newline}{old}"));
+        self.edit(line, |old, newline| {
+            let (earlier, own) = old.split_at(old.trim_end().rfind('\n').map_or(0, |end| end + 1));
+            format!("{earlier}{new}{newline}{own}")
+        });
     }
 
     fn after(&mut self, line: &Line, new: &str) {
@@ -75,24 +84,31 @@ pub fn add(files: &[String], name: &str, version: &str) -> Result<Vec<String>, S
     if !names_retry_after(files, name) {
         new.push((RETRY_AFTER_LINE.to_owned(), None));
     }
+    let routes = first(&|line| matches!(line.word(0), "redirect" | "use_backend" | "use-server"));
     if first(&|line| line.text.contains("set-priority-class")).is_none() {
-        let routes = |line: &Line| matches!(line.word(0), "redirect" | "use_backend" | "use-server");
-        new.push((oldest_first(name), first(&routes)));
+        new.push((oldest_first(name), routes));
     }
-    if first(&|line| line.text.starts_with("server hold ")).is_none() {
-        let any = |word: &str| {
-            let mut all = backend.defaults.iter().chain(&backend.own);
-            all.any(|line| line.word(0) == "default-server" && line.words().any(|found| found == word))
-        };
-        // As late as possible: the numbers of the other servers decide where a hash leads.
+    let has_server = |name: &str| first(&|line| (line.word(0), line.word(1)) == ("server", name)).is_some();
+    let is_limited = backend.lines().any(|words| words[0] == "default-server" && words.contains(&"maxconn"));
+    let unlimited = if is_limited { " maxconn 0" } else { "" };
+    // As late as possible: the numbers of the other servers decide where a hash leads.
+    if !has_server(Hold::SERVER) {
         let is_backup =
             |line: &Line| line.word(0).starts_with("server") && line.words().any(|word| word == "backup");
-        let unlimited = if any("maxconn") { " maxconn 0" } else { "" };
         new.push((format!("{SERVER_LINE}{unlimited}"), first(&is_backup)));
     }
-    if !new.is_empty() && first(&|line| line.text.starts_with('.')).is_some() {
+    // A backend with conditional blocks that already holds requests is left as it is.
+    let is_conditional = first(&|line| line.text.starts_with('.')).is_some();
+    if !has_server(Hold::UPLOADS) && !is_conditional {
+        new.push((format!("{}{unlimited}", uploads::server_line()), None));
+        new.extend(uploads::rules(name, version).into_iter().map(|rule| (rule, routes)));
+        new.extend(uploads::route(version).map(|route| (route, first(&|line| line.word(0) == "use-server"))));
+    }
+    if !new.is_empty() && is_conditional {
         return Err("it has conditional blocks".to_owned());
     }
+    // What follows the last line comes last, since other lines may have to precede that one.
+    new.sort_by_key(|(_, next)| next.is_none());
     for (line, next) in new {
         let line = format!("{indent}{line}{mark}");
         match next {
@@ -107,8 +123,7 @@ pub fn add(files: &[String], name: &str, version: &str) -> Result<Vec<String>, S
         if let Some(header) = backend.defaults.iter().rfind(|line| line.word(0) == "defaults") {
             texts.after(header, &line);
         } else if let Some(proxy) = lines(files).find(is_proxy) {
-            texts.before(&proxy, &line);
-            texts.before(&proxy, &format!("defaults{SHARED}"));
+            texts.edit(&proxy, |old, newline| format!("defaults{SHARED}{newline}{line}{newline}{old}"));
         }
     }
     Ok(texts.0.iter().map(|lines| lines.concat()).collect())

@@ -3,8 +3,10 @@
 pub mod edit;
 #[cfg(test)]
 mod tests;
+mod uploads;
 
 use crate::entrance::Entrance;
+pub use uploads::OUTAGE_MARK;
 
 /// The server at which requests wait.
 pub const SERVER_LINE: &str = "server hold 127.0.0.1:1 backup disabled no-check";
@@ -35,6 +37,11 @@ pub fn names_retry_after(files: &[String], backend: &str) -> bool {
         }
         !is_other && line.words().any(|word| word.eq_ignore_ascii_case("retry-after"))
     })
+}
+
+fn is_before(version: &str, (major, minor): (u32, u32)) -> bool {
+    let mut numbers = version.split(['.', '-']).map(|number| number.parse::<u32>().unwrap_or(0));
+    (numbers.next(), numbers.next()) < (Some(major), Some(minor))
 }
 
 /// A decision of the site that rules out a hold.
@@ -206,9 +213,7 @@ impl Backend {
 
     /// Whether HAProxy would keep the held requests of clients that gave up. From 3.3 on it drops them by default.
     fn lacks_abort(&self, version: &str) -> bool {
-        let mut numbers = version.split(['.', '-']).map(|number| number.parse::<u32>().unwrap_or(0));
-        (numbers.next(), numbers.next()) < (Some(3), Some(3))
-            && !self.defaults.iter().any(|line| line.text == ABORT_LINE)
+        is_before(version, (3, 3)) && !self.defaults.iter().any(|line| line.text == ABORT_LINE)
     }
 
     fn replays(&self) -> Option<String> {

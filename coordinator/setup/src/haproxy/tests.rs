@@ -58,6 +58,12 @@ listen app from web # ours
 # replaced by Lockkeeper for app:   retries 3 # few
   default-server maxconn 9
   http-request set-priority-class date,mod(2000),sub(2047) if { srv_is_up(app/hold) } # for app
+  acl hold_small method GET HEAD OPTIONS DELETE # for app
+  acl hold_small req.hdr_val(content-length) le 4096 # for app
+  acl hold_outage be_conn_free gt 100000000 # for app
+  http-request set-priority-class int(-2047) if { srv_is_up(app/hold) } !hold_small # for app
+  http-request return status 503 hdr Retry-After 30 if hold_outage !hold_small !{ srv_is_up(app/hold-uploads) } # for app
+  http-request set-timeout server 425s if hold_outage !hold_small # for app
   use_backend b if x
   server a a:1
   server hold 127.0.0.1:1 backup disabled no-check maxconn 0 # for app
@@ -65,12 +71,28 @@ listen app from web # ours
   retries 305 # for app
   option redispatch 1 # for app
   http-after-response set-header Retry-After 30 if { status 503 } # for app
+  server hold-uploads 127.0.0.1:1 backup disabled no-check weight 0 maxconn 0 # for app
+  use-server hold-uploads if hold_outage !hold_small # for app
 
 # people
 userlist u
   user x
 "
     );
+}
+
+#[test]
+fn the_gate_is_used_only_where_members_take_plain_requests() {
+    for (line, version, may) in [
+        ("server ssl-1 protocol:1 check", OLD, true),
+        ("server a a:1", "2.2.9", false),
+        ("server a a:1 ssl verify none", OLD, false),
+        ("default-server send-proxy-v2", OLD, false),
+        ("server a a:1 proto fcgi", OLD, false),
+    ] {
+        let after = edit::add(&[format!("backend app\n mode http\n {line}\n")], "app", version).unwrap();
+        assert_eq!(Backend::of(&after, "app").unwrap().may_use_gate(), may, "{line}");
+    }
 }
 
 #[test]

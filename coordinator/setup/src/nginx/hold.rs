@@ -1,7 +1,7 @@
-//! The read time-outs that would end a hold: finding them, raising them, and undoing that. A comment marks every change.
+//! The read time-outs and limits that would end a hold: finding them, raising them, and undoing that. A comment marks every change.
 
 use super::{
-    Configuration, passes_to,
+    Configuration, Directive, File, passes_to,
     plain::{Placed, source},
 };
 use lockkeeper_core::spec::Hold;
@@ -13,13 +13,79 @@ const INSTEAD: &str = ", instead of ";
 /// What [`passes_to`] gives for a target that begins with a variable.
 const VARIABLE: &str = "";
 
+/// Marks the limits, which all upstreams share.
+const SHARED: &str = "all upstreams";
+
+const CONNECTIONS: &str = "worker_connections";
+const FILES: &str = "worker_rlimit_nofile";
+
+/// What one worker may have open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WorkerLimits {
+    pub connections: u64,
+    pub files: u64,
+}
+
+impl WorkerLimits {
+    /// For over 13,000 waiting requests. A worker allocates about 450 bytes for each connection at its start.
+    pub fn for_hold(workers: u64) -> Self {
+        let connections = (32_768 / workers.max(1)).next_power_of_two().max(4096);
+        Self { connections, files: 2 * connections }
+    }
+
+    /// How many requests can wait. Each takes two connections, and a fifth is left for refusing further ones.
+    pub fn capacity(self, workers: u64) -> u64 {
+        self.connections.min(self.files).saturating_mul(workers) / 5 * 2
+    }
+}
+
 /// The directive `name` with a value that covers `hold = "auto"` and the release of the requests.
 pub fn hold_line(name: &str) -> String {
-    format!("{name} {}s;", (Hold::AUTO_MAX.0 + Hold::AUTO_PACE_MAX.0) / 1000 + 5)
+    format!("{name} {}s;", Hold::TIMEOUT_SECONDS)
 }
 
 fn mark(upstream: &str) -> String {
     format!(" # added by Lockkeeper for {upstream}")
+}
+
+/// What follows the mark of a directive that was added for this upstream.
+fn behind_mark<'c>((file, directive): (&'c File, &Directive), upstream: &str) -> Option<&'c str> {
+    file.text[directive.span.end..].strip_prefix(&mark(upstream))
+}
+
+/// By file, start, end and directive: the new text.
+#[derive(Default)]
+struct Edits<'c>(BTreeMap<(&'c str, usize, usize, String), (&'c File, String)>);
+
+impl<'c> Edits<'c> {
+    /// Puts `line` in the place of the site's `own` directive, since nginx takes no second one. Without one it goes to `start`.
+    fn set(&mut self, line: String, own: Option<Placed<'c>>, (file, start): (&'c File, usize)) {
+        let (file, span) = own.map_or((file, start..start), |(file, own)| (file, own.span.clone()));
+        let newline = if file.text.contains("\r\n") { "\r\n" } else { "\n" };
+        let new = match own.map(source) {
+            Some(old) if old.contains('\n') => return,
+            Some(old) => format!("{line}{INSTEAD}{old}{newline}"),
+            None => {
+                let before = file.text[..start].rsplit('\n').next().unwrap_or_default();
+                format!("{line}{newline}{}", &before[..before.len() - before.trim_start().len()])
+            }
+        };
+        self.0.insert((&file.path, span.start, span.end, line), (file, new));
+    }
+
+    fn texts(self) -> BTreeMap<String, String> {
+        let mut texts = BTreeMap::new();
+        for ((path, start, end, _), (file, new)) in self.0.into_iter().rev() {
+            texts.entry(path.to_owned()).or_insert_with(|| file.text.clone()).replace_range(start..end, &new);
+        }
+        texts
+    }
+}
+
+/// Where a new first directive of a block goes.
+fn inside<'c>((file, block): Placed<'c>) -> (&'c File, usize) {
+    let rest = file.text[block.span.end..].trim_start_matches([' ', '\t']);
+    (file, block.block.first().map_or(file.text.len() - rest.len(), |first| first.span.start))
 }
 
 /// A place where requests are passed to an upstream.
@@ -95,43 +161,59 @@ impl Configuration {
         ))
     }
 
-    /// The new text of each file in which a read time-out is too short for `hold = "auto"`.
-    pub fn with_hold(&self, upstream: &str) -> BTreeMap<String, String> {
-        // By file, start and directive: the end, and the new text.
-        let mut edits = BTreeMap::new();
-        for Pass { name, location: (file, location), .. } in
-            self.passes(upstream).into_iter().filter(Pass::is_short)
-        {
-            // nginx takes no second one in a block.
-            let own =
-                self.content(file, location).into_iter().find(|(_, directive)| directive.word(0) == name);
-            let Some((file, next)) = own.or(location.block.first().map(|first| (file, first))) else {
-                continue;
-            };
-            let (start, line) = (next.span.start, hold_line(&name) + &mark(upstream));
-            let newline = if file.text.contains("\r\n") { "\r\n" } else { "\n" };
-            let edit = match own.map(source) {
-                Some(old) if old.contains('\n') => continue,
-                Some(old) => (next.span.end, format!("{line}{INSTEAD}{old}{newline}")),
-                None => {
-                    let before = file.text[..start].rsplit('\n').next().unwrap_or_default();
-                    (start, format!("{line}{newline}{}", &before[..before.len() - before.trim_start().len()]))
-                }
-            };
-            edits.insert((file.path.as_str(), start, edit.0, name), (file, edit.1));
-        }
-        let mut texts = BTreeMap::new();
-        for ((path, start, end, _), (file, new)) in edits.into_iter().rev() {
-            texts.entry(path.to_owned()).or_insert_with(|| file.text.clone()).replace_range(start..end, &new);
-        }
-        texts
+    fn named(&self, name: &str) -> Option<Placed<'_>> {
+        self.directives().into_iter().find(|(_, directive)| directive.word(0) == name)
     }
 
-    /// The reverse of [`Self::with_hold`].
+    /// `files` is what the workers inherit.
+    pub fn worker_limits(&self, files: u64) -> WorkerLimits {
+        let number = |name| self.named(name)?.1.word(1).parse().ok();
+        WorkerLimits {
+            connections: number(CONNECTIONS).unwrap_or(512),
+            files: number(FILES).unwrap_or(files),
+        }
+    }
+
+    /// The new text of each file in which a read time-out is too short for `hold = "auto"`, or a limit below `wanted`.
+    pub fn with_hold(
+        &self,
+        upstream: &str,
+        found: WorkerLimits,
+        wanted: WorkerLimits,
+    ) -> BTreeMap<String, String> {
+        let mut edits = Edits::default();
+        for Pass { name, location, .. } in self.passes(upstream).into_iter().filter(Pass::is_short) {
+            let own = self.content(location.0, location.1).into_iter().find(|(_, own)| own.word(0) == name);
+            edits.set(hold_line(&name) + &mark(upstream), own, inside(location));
+        }
+        let Some(events) = self.named("events") else { return edits.texts() };
+        for (name, found, wanted, place) in [
+            (CONNECTIONS, found.connections, wanted.connections, inside(events)),
+            (FILES, found.files, wanted.files, (events.0, events.1.span.start)),
+        ] {
+            let own = self.named(name);
+            // A second mark on the line could not be undone.
+            if found < wanted && own.is_none_or(|own| behind_mark(own, SHARED).is_none()) {
+                edits.set(format!("{name} {wanted};{}", mark(SHARED)), own, place);
+            }
+        }
+        edits.texts()
+    }
+
+    /// The reverse of [`Self::with_hold`]. The limits go with the last upstream.
     pub fn without_hold(&self, upstream: &str) -> BTreeMap<String, String> {
-        let mut texts = BTreeMap::new();
-        for (file, directive) in self.directives().into_iter().rev() {
-            let Some(rest) = file.text[directive.span.end..].strip_prefix(&mark(upstream)) else { continue };
+        let (mut texts, all) = (BTreeMap::new(), self.directives());
+        let is_for =
+            |placed, name| behind_mark(placed, name).is_some_and(|rest| rest.starts_with([',', '\r', '\n']));
+        let is_for_another = |placed| {
+            behind_mark(placed, "").is_some() && !is_for(placed, upstream) && !is_for(placed, SHARED)
+        };
+        let is_known = self.upstreams().iter().any(|known| known.name == upstream)
+            || all.iter().any(|placed| is_for(*placed, upstream));
+        let is_last = is_known && !all.iter().copied().any(is_for_another);
+        for (file, directive) in all.into_iter().rev() {
+            let behind = |name| behind_mark((file, directive), name);
+            let Some(rest) = behind(SHARED).filter(|_| is_last).or(behind(upstream)) else { continue };
             let (comment, following) = rest.split_once('\n').unwrap_or((rest, ""));
             let (old, following) = match comment.trim_end().strip_prefix(INSTEAD) {
                 Some(old) => (old, following),
@@ -148,6 +230,8 @@ impl Configuration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const ENOUGH: WorkerLimits = WorkerLimits { connections: 16_384, files: 32_768 };
 
     fn read(text: &str) -> Configuration {
         Configuration::read(&format!("# configuration file /n.conf:\n{text}\n"))
@@ -171,12 +255,37 @@ mod tests {
             ),
         ] {
             let before = format!("http {{ server {{ {server} }} }}");
-            let after = read(&before).with_hold("app").remove("/n.conf").unwrap();
+            let after = read(&before).with_hold("app", ENOUGH, ENOUGH).remove("/n.conf").unwrap();
             assert_eq!(after.matches("425s").count(), raised, "{after}");
             let after = read(&after);
             assert!(after.read_timeouts("app").iter().all(|(_, seconds)| *seconds >= 425));
-            assert!(after.with_hold("app").is_empty() && after.without_hold("ap").is_empty());
+            assert!(after.with_hold("app", ENOUGH, ENOUGH).is_empty() && after.without_hold("ap").is_empty());
             assert_eq!(after.without_hold("app")["/n.conf"], before);
+        }
+    }
+
+    #[test]
+    fn low_limits_are_raised_once_and_go_with_the_last_upstream() {
+        let raised = |text: &str, upstream| {
+            let configuration = read(text);
+            configuration.with_hold(upstream, configuration.worker_limits(1024), ENOUGH).remove("/n.conf")
+        };
+        let http = "http { upstream a { server a; } upstream b { server b; }\n\
+                    server { location /a { proxy_pass http://a; } location /b { proxy_pass http://b; } } }";
+        for top in [
+            "events {}",
+            "events { }",
+            "events {\r\n}",
+            "events {\n\tworker_connections 768;\n\t# multi_accept on;\n}",
+            "worker_rlimit_nofile 2000; events { use epoll; }",
+        ] {
+            let before = format!("{top}\n{http}");
+            let one = raised(&before, "a").unwrap();
+            assert_eq!((read(&one).worker_limits(1024), raised(&one, "a")), (ENOUGH, None), "{one}");
+            let both = read(&raised(&one, "b").unwrap());
+            assert!(both.without_hold("c").is_empty());
+            assert_eq!(both.without_hold("b")["/n.conf"], one);
+            assert_eq!(read(&one).without_hold("a")["/n.conf"], before);
         }
     }
 }

@@ -8,7 +8,7 @@ mod syntax;
 mod tests;
 
 use crate::entrance::Entrance;
-pub use hold::hold_line;
+pub use hold::{WorkerLimits, hold_line};
 pub use plain::{Conversion, Replacement};
 use std::{collections::BTreeSet, ops::Range};
 pub use syntax::{Directive, parse};
@@ -208,6 +208,24 @@ impl Configuration {
         self.content(file, block).into_iter().any(|(file, directive)| {
             passes_to(directive) == Some(upstream) || self.leads_to(file, directive, upstream)
         })
+    }
+
+    /// Whether nginx speaks TLS to the servers of an upstream.
+    pub fn encrypts_to(&self, upstream: &str) -> bool {
+        let is_secure = |target: &str| {
+            ["https://", "grpcs://", "suwsgi://"].iter().any(|scheme| target.starts_with(scheme))
+        };
+        self.directives().iter().any(|(_, pass)| passes_to(pass) == Some(upstream) && is_secure(pass.word(1)))
+    }
+
+    /// The argument of an upstream's `keepalive`, if it has one.
+    pub fn keepalive(&self, upstream: &str) -> Option<&str> {
+        let mut all = self.directives().into_iter();
+        let (file, block) =
+            all.find(|(_, block)| (block.word(0), block.word(1)) == ("upstream", upstream))?;
+        let own =
+            self.content(file, block).into_iter().find(|(_, directive)| directive.word(0) == "keepalive");
+        own.map(|(_, directive)| directive.word(1))
     }
 
     /// The ports that the servers of `http` name.

@@ -6,6 +6,7 @@ pub mod admit;
 pub mod apache;
 pub mod drain;
 mod files;
+pub(crate) mod gate;
 pub mod haproxy;
 pub mod health;
 pub mod hold;
@@ -14,6 +15,7 @@ pub mod nginx;
 pub mod nlb;
 pub mod program;
 mod reading;
+mod requests;
 #[cfg(unix)]
 pub(crate) mod running;
 pub(crate) mod sockets;
@@ -23,6 +25,7 @@ pub use haproxy::Haproxy;
 pub use health::HealthUrls;
 pub use nginx::Nginx;
 pub use reading::{Admin, Away, CheckCounter, ServerReading};
+pub use requests::Request;
 pub use steps::HoldWatch;
 
 use async_trait::async_trait;
@@ -142,6 +145,16 @@ pub trait Balancer: Any + Send + Sync {
     /// Ends the sessions that are still open on a server; their clients see an error. False if this kind cannot.
     async fn end_sessions(&self, _server: &str) -> Result<bool, Failure> {
         Ok(false)
+    }
+
+    /// What is open on these servers; none if this kind does not tell, or cannot now.
+    async fn requests(&self, _servers: &[&str]) -> Option<Vec<Request>> {
+        None
+    }
+
+    /// Ends some of [`Self::requests`].
+    async fn end_requests(&self, _requests: &[Request]) -> Result<(), Failure> {
+        Ok(())
     }
 
     /// Whether a drain is complete. Of a result only the evidence is used.

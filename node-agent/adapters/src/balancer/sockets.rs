@@ -11,6 +11,8 @@ pub(crate) struct Socket {
     pub listens: bool,
     /// Whether a request or its response may still travel on it.
     pub open: bool,
+    /// Whether it has data that its peer has not taken yet.
+    pub is_sending: bool,
     pub inode: u64,
 }
 
@@ -45,6 +47,7 @@ pub(crate) fn of_process(process: &str) -> io::Result<Vec<Socket>> {
                 entry.state,
                 TcpState::Established | TcpState::SynSent | TcpState::SynRecv | TcpState::CloseWait
             ),
+            is_sending: entry.tx_queue > 0,
             inode: entry.inode,
         }));
     }

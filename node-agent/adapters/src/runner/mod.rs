@@ -100,7 +100,7 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             .map_err(|e| RunnerError::Io("creating the sandbox", e))
             .and_then(|apart| run_unit(Spool::at(dir), Some(apart))),
         Ok(Mode::Gate(file)) => {
-            crate::balancer::nginx::gate::main(&file).map_err(|e| RunnerError::Io("holding requests", e))
+            crate::balancer::gate::process::main(&file).map_err(|e| RunnerError::Io("holding requests", e))
         }
         Ok(Mode::Release(task)) => Task::carry_out(&task, RoundTrip::run).map_err(RunnerError::Release),
         #[cfg(unix)]

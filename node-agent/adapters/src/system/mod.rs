@@ -170,11 +170,13 @@ impl Host for SystemHost {
             }
             Action::Drain(server) => {
                 Box::pin(host.survey_front(work, server)).await;
-                attempt.noting(balancer::drain(work, server)).await
+                attempt.noting(host.drain(work, server)).await
             }
-            Action::Admit(server) => attempt.noting(balancer::admit(work, server)).await,
+            Action::Admit(server) => {
+                attempt.noting(balancer::admit(work, server, &host.settings.data_dir)).await
+            }
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
-                attempt.noting(host.hold_on(work, spec)).await
+                attempt.noting(host.hold_on(work, server, spec)).await
             }
             Action::MaintenanceOff(server) if let Some(spec) = hold::spec(work, server) => {
                 attempt.noting(host.hold_off(work, server, spec)).await

@@ -31,7 +31,7 @@ use tokio::{
 };
 
 /// Servers are named after their addresses, as with nginx.
-const HAPROXY: &str = "global\n maxconn 200\n stats socket DIR/sock level admin
+pub const HAPROXY: &str = "global\n maxconn 200\n stats socket DIR/sock level admin
 defaults\n mode http\n option abortonclose\n timeout connect 2s\n timeout client 90s\n timeout server 90s
 listen page\n bind DIR/page\n http-request return status 418
 listen app\n bind FRONT\n retries RETRIES\n option redispatch 1\n timeout queue 60s
@@ -69,7 +69,11 @@ impl Site {
     }
 
     pub async fn nginx(budget: u64) -> Self {
-        let (proxy, nginx, kind) = crate::nginx::start().await;
+        Self::nginx_with(crate::nginx::CONFIGURATION, budget).await
+    }
+
+    pub async fn nginx_with(text: &str, budget: u64) -> Self {
+        let (proxy, nginx, kind) = crate::nginx::start_with(text).await;
         nginx.enable(false).await.unwrap();
         Self { proxy, kind, budget, auto: false }
     }
@@ -118,6 +122,10 @@ impl Site {
     }
 
     pub async fn end(&self, open: &OpenHold) -> HoldFigures {
+        self.end_counted(open).await.unwrap()
+    }
+
+    pub async fn end_counted(&self, open: &OpenHold) -> Option<HoldFigures> {
         let work = Work { captured: Some(open.captured.clone()), ..self.step(0, off) };
         let mut done = carry_out(&self.proxy.host, &work).await.unwrap();
         assert_eq!(done.read_back, work.captured);
@@ -144,7 +152,7 @@ impl Site {
         self.so_many_requests(10).await
     }
 
-    async fn so_many_requests(&self, count: usize) -> JoinSet<String> {
+    pub async fn so_many_requests(&self, count: usize) -> JoinSet<String> {
         let mut all = JoinSet::new();
         for _ in 0..count {
             let mut stream = tokio::net::TcpStream::connect(self.proxy.front).await.unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Nothing of a hold, and time-outs that are shorter than one.
-const PLAIN: &str = "global\n zero-warning\n maxconn 200\n stats socket DIR/sock level admin
+pub const PLAIN: &str = "global\n zero-warning\n maxconn 200\n stats socket DIR/sock level admin
 defaults\n mode http\n timeout connect 2s\n timeout client 1s\n timeout server 90s
 listen page\n bind DIR/page\n http-request return status 418
 listen app\n bind FRONT\n retries 1\n timeout queue 1s\n server N1 N1\n server N2 N2\n server sorry DIR/page backup disabled\n";
@@ -76,6 +76,8 @@ async fn a_backend_that_repeats_requests_is_not_offered_more_retries() {
 async fn an_upstream_that_no_location_names_is_not_called_prepared() {
     let site = Site { auto: true, ..Site::nginx(100).await };
     let (nginx, before) = (Nginx::new("app", &site.proxy.command).unwrap(), site.proxy.text("main.conf"));
+    let before =
+        before.replace("events {}", "worker_rlimit_nofile 32768; events { worker_connections 16384; }");
     for (pass, is_prepared, warnings) in [
         ("set $to app; proxy_pass http://$to", false, 1),
         ("set $to app; proxy_read_timeout 425s; proxy_pass http://$to", true, 0),
@@ -95,7 +97,7 @@ async fn nginx_holds_beyond_its_read_timeout_once_that_is_raised() {
     let before =
         site.proxy.text("main.conf").replace("access_log off;", "access_log off; proxy_read_timeout 1s;");
     std::fs::write(site.proxy.path("main.conf"), &before).unwrap();
-    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(1));
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(2), "the time-out and the limits");
     assert_eq!(nginx.enable_hold(false).await.unwrap().len(), 1);
     assert!(nginx.enable_hold(false).await.unwrap().is_empty());
     assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));

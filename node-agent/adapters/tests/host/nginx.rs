@@ -11,7 +11,8 @@ use lockkeeper_core::{cluster::BalancerKind, plan::Action};
 use std::{fs, pin::pin};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-const CONFIGURATION: &str = "daemon off; worker_processes 2; pid DIR/pid; error_log DIR/log notice; events {}
+pub const CONFIGURATION: &str =
+    "daemon off; worker_processes 2; pid DIR/pid; error_log DIR/log notice; events {}
 http {
     access_log off;
     upstream app {
@@ -25,8 +26,12 @@ http {
 const OURS: &str = "lockkeeper/app.servers";
 
 pub async fn start() -> (Proxy, Nginx, BalancerKind) {
+    start_with(CONFIGURATION).await
+}
+
+pub async fn start_with(configuration: &str) -> (Proxy, Nginx, BalancerKind) {
     // Longer than the output that is kept of other commands.
-    let text = CONFIGURATION.to_owned() + &"# padding\n".repeat(8000);
+    let text = configuration.to_owned() + &"# padding\n".repeat(8000);
     let proxy = Proxy::start(&["/usr/sbin/nginx", "-c"], &text).await;
     let nginx = Nginx::new("app", &proxy.command).unwrap();
     let kind = BalancerKind::Nginx { upstream: "app".into(), command: proxy.command.clone() };

@@ -99,13 +99,33 @@ async fn answer(mut stream: TcpStream, mut page: watch::Receiver<Page>, served: 
             _ => return,
         }
     }
+    if head.starts_with(b"PUT /upload/") {
+        let text = String::from_utf8_lossy(&head).into_owned();
+        let size: u64 = text["PUT /upload/".len()..].split(' ').next().unwrap().parse().unwrap();
+        let rest = size - (head.len() - text.find("\r\n\r\n").unwrap() - 4) as u64;
+        // It counts only if all of it arrives.
+        if tokio::io::copy(&mut (&mut stream).take(rest), &mut tokio::io::sink()).await.ok() != Some(rest) {
+            return;
+        }
+    }
+    if head.starts_with(b"GET /download") {
+        // A piece every 100 ms, until the page is set.
+        page.mark_unchanged();
+        let _gone = stream.write_all(b"HTTP/1.1 200 X\r\nconnection: close\r\n\r\n").await;
+        while !page.has_changed().unwrap_or(true) && stream.write_all(&[b'.'; 40_000]).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let _gone = stream.write_all(b"complete").await;
+        return;
+    }
     for (path, begun) in [
         ("/socket", "101 X\r\nconnection: upgrade\r\nupgrade: x"),
         ("/events", "200 X\r\ntransfer-encoding: chunked"),
+        ("/unchunked", "200 X\r\nconnection: close"),
     ] {
         if head.starts_with(format!("GET {path}").as_bytes()) {
             let _gone = stream.write_all(format!("HTTP/1.1 {begun}\r\n\r\n").as_bytes()).await;
-            let _closed = stream.read(&mut byte).await;
+            let _closed = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
             return;
         }
     }

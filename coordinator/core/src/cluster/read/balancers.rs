@@ -252,7 +252,7 @@ fn balancer(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadBalancer> {
         servers.iter().map(|(_, server, _)| server).chain(maintenance.iter().map(|(server, _)| server));
     let taken = names.any(|name| name == Hold::SERVER)
         || servers.iter().any(|(m, _, _)| m.name.as_str() == "maintenance");
-    let can_hold = matches!(kind, BalancerKind::Haproxy { .. } | BalancerKind::Nginx { .. });
+    let can_hold = kind.capabilities().holds;
     let (hold, hold_if_prepared) = (hold(&table, taken), can_hold && !taken && table.get("hold").is_none());
     let executors = table.get("executors").map(|item| values::references(&item)).unwrap_or_default();
     if matches!(&kind, BalancerKind::Apache { manager, .. } if is_loopback(endpoint(manager).0))

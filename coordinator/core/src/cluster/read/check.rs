@@ -228,7 +228,7 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
         for executor in &balancer.executors {
             refers(document, draft, "member or witness", &agents, executor);
         }
-        if !balancer.spec.kind.has_one_executor() {
+        if !balancer.spec.kind.is_set_by_reload() {
             executors(document, &balancer.executors, &format!("balancer {name}"), &balancer.name_at, count);
         } else if balancer.executors.len() != 1 {
             let fault =

@@ -9,7 +9,6 @@ use crate::{
         limits,
         step::{ChangeKey, Phase, Step, Target, Who},
     },
-    spec::BalancerKind,
     time::Millis,
 };
 
@@ -36,7 +35,7 @@ impl Expansion<'_> {
                 deadline.soft = Millis(deadline.soft.0.saturating_add(spec.drain_wait.0));
                 deadline.hard =
                     deadline.hard.max(Millis(spec.drain_wait.0.saturating_add(limits::DRAIN_MARGIN.0)));
-                if spec.kind.is_set_by_members() || matches!(spec.kind, BalancerKind::Nginx { .. }) {
+                if spec.kind.is_set_by_members() || spec.kind.is_set_by_reload() {
                     deadline.hard = Millis(deadline.hard.0.saturating_add(limits::NOTICE_MARGIN.0));
                 }
                 // While requests are held, long-lived connections are not waited for.

@@ -3,7 +3,6 @@
 use crate::{
     ids::BalancerName,
     plan::{Action, Plan},
-    spec::BalancerKind,
     time::Millis,
 };
 use serde::{Deserialize, Serialize};
@@ -30,7 +29,7 @@ pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
         let spec = plan.targets.balancers.get(&on.balancer)?;
         let hold = spec.hold?;
         let (budget, wait) = (hold.budget, super::outage(plan));
-        let page = (!matches!(spec.kind, BalancerKind::Nginx { .. })).then_some(spec.maintenance.is_some());
+        let page = (!spec.kind.is_set_by_reload()).then_some(spec.maintenance.is_some());
         Some(HoldForecast {
             balancer: on.balancer.clone(),
             budget,

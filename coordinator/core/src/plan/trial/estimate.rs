@@ -5,7 +5,6 @@
 use super::{Trial, TrialHistory, counting};
 use crate::{
     plan::{Action, ActionKind, Plan, Targets, auto::Timed},
-    spec::BalancerKind,
     time::Millis,
 };
 
@@ -16,7 +15,7 @@ fn usual(action: &Action, targets: &Targets, stays: bool) -> Option<Millis> {
         Action::Drain(server) | Action::Admit(server) => targets.balancers.get(&server.balancer),
         _ => None,
     };
-    let reloads = balancer.is_some_and(|spec| matches!(spec.kind, BalancerKind::Nginx { .. }));
+    let reloads = balancer.is_some_and(|spec| spec.kind.is_set_by_reload());
     Some(Millis(match action.kind() {
         K::CreateLogin | K::SwitchRelease => 20,
         K::Drain if reloads => 500,

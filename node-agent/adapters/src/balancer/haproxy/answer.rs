@@ -1,7 +1,10 @@
 //! Reading HAProxy's tables by the names of their columns. Knows no sockets.
 
 use crate::balancer::{Admin, Away, CheckCounter, ServerReading, first_line};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+};
 
 /// The bits of `srv_admin_state` that somebody set: maintenance and drain. HAProxy derives the others and takes them back by
 /// itself, so they are never what a server is given back to. 0x04 says only that the configuration began with `disabled`, 0x40
@@ -115,6 +118,17 @@ impl<'a> Backend<'a> {
     /// What a server was told.
     pub fn told(&self, server: &str) -> Result<Admin, AnswerError> {
         self.found(server)?.number("srv_admin_state").map(set_by)
+    }
+
+    /// A server's address, and whether it gets requests. None if it has no address and port of its own.
+    pub fn place(&self, server: &str) -> Option<(SocketAddr, bool)> {
+        let row = self.found(server).ok()?;
+        let port = row.number("srv_port").ok().filter(|port| *port > 0)?;
+        let out = SET_MAINT | SET_DRAIN | INHERITED | UNRESOLVED;
+        let serves = row.number::<u32>("srv_admin_state").ok()? & out == 0
+            && row.number::<u32>("srv_uweight").ok()? > 0
+            && OP_UP.contains(&row.number("srv_op_state").ok()?);
+        Some((SocketAddr::new(row.text("srv_addr").parse().ok()?, port), serves))
     }
 
     /// The number of the backend, which no frontend has too.
@@ -260,6 +274,9 @@ impl Stat {
     /// The row of the backend as a whole.
     pub const BACKEND: &str = "BACKEND";
 
+    /// Only a `listen` section has this row too.
+    pub const FRONTEND: &str = "FRONTEND";
+
     pub fn read(stat: &str) -> Result<Self, AnswerError> {
         let cells = |row: &Row<'_>| {
             row.cells.iter().map(|(key, cell)| ((*key).to_owned(), (*cell).to_owned())).collect()
@@ -281,7 +298,8 @@ impl Stat {
 
     /// The sum over the servers.
     pub fn sum(&self, column: &str) -> u64 {
-        self.0.keys().filter(|row| *row != Self::BACKEND).map(|server| self.count(server, column)).sum()
+        let servers = self.0.keys().filter(|row| ![Self::BACKEND, Self::FRONTEND].contains(&row.as_str()));
+        servers.map(|server| self.count(server, column)).sum()
     }
 }
 

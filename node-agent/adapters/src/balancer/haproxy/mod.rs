@@ -10,13 +10,14 @@ mod master;
 #[cfg(unix)]
 pub(super) mod running;
 mod steps;
+pub(super) mod streams;
 
 use super::{Admin, ServerReading, first_line};
 use crate::code::HostCode;
 use answer::{AnswerError, Backend};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
@@ -129,6 +130,26 @@ impl Haproxy {
         servers.iter().map(told).collect()
     }
 
+    /// The addresses of those servers that have a fixed one, each with whether it gets requests.
+    pub(super) async fn places(&self, servers: &[String]) -> Result<Vec<(SocketAddr, bool)>, Failure> {
+        let state = self.state().await?;
+        let backend = Backend::read(&self.backend, &state).map_err(|error| self.not_read(&error))?;
+        Ok(servers.iter().filter_map(|server| backend.place(server)).collect())
+    }
+
+    /// Points a server at a port of HAProxy's own host.
+    pub(super) async fn point(&self, server: &str, port: u16) -> Result<(), Failure> {
+        // Its answer is text also when it has obeyed.
+        let said = self
+            .ask(&format!("set server {} addr 127.0.0.1 port {port}", self.target(server).await?))
+            .await?;
+        if self.places(&[server.to_owned()]).await?.iter().any(|(place, _)| place.port() == port) {
+            return Ok(());
+        }
+        let text = format!("{} did not take port {port}: {}", self.name_of(server), first_line(&said));
+        Err(HostCode::BalancerReadBack.failure(text))
+    }
+
     fn not_read(&self, error: &AnswerError) -> Failure {
         let code = match error {
             AnswerError::NoServer(_) | AnswerError::Refused(_) => HostCode::BalancerNoServer,
@@ -219,7 +240,7 @@ impl Haproxy {
         let id = Backend::read(&self.backend, &self.state().await?)
             .and_then(|backend| backend.id())
             .map_err(not_read)?;
-        answer::Stat::read(&self.ask(&format!("show stat {id} 6 -1")).await?).map_err(not_read)
+        answer::Stat::read(&self.ask(&format!("show stat {id} 7 -1")).await?).map_err(not_read)
     }
 
     pub async fn info(&self, key: &str) -> Result<String, Failure> {

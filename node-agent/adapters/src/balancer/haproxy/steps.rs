@@ -1,8 +1,9 @@
 //! HAProxy as a [`Balancer`].
 
-use super::{Haproxy, Socket};
+use super::{Haproxy, Socket, streams};
 use crate::balancer::{
-    Admin, Balancer, BalancerCheck, Entries, ServerReading, admit::restore, all_servers, hold, verdict,
+    Admin, Balancer, BalancerCheck, Entries, Request, ServerReading, admit::restore, all_servers, hold,
+    verdict,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Failure, Postcheck, Work};
@@ -33,6 +34,22 @@ impl Balancer for Haproxy {
 
     async fn end_sessions(&self, server: &str) -> Result<bool, Failure> {
         self.command(&format!("shutdown sessions server {}", self.target(server).await?)).await.map(|()| true)
+    }
+
+    async fn requests(&self, servers: &[&str]) -> Option<Vec<Request>> {
+        Some(streams::on_servers(&self.streams().await.ok()?, &self.backend, servers))
+    }
+
+    /// One that has ended by itself meanwhile is no error.
+    async fn end_requests(&self, requests: &[Request]) -> Result<(), Failure> {
+        for batch in requests.chunks(100) {
+            let mut commands = Vec::new();
+            for request in batch {
+                commands.push(format!("shutdown session {}", super::checked(&request.handle)?));
+            }
+            self.ask(&commands.join("; ")).await?;
+        }
+        Ok(())
     }
 
     fn name_of(&self, server: &str) -> String {

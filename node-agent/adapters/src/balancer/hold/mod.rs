@@ -6,11 +6,14 @@
 
 mod drain;
 pub mod setup;
-mod streams;
+pub(super) mod uploads;
 
-pub use drain::drain;
+pub(super) use drain::{drain, let_downloads_end};
 
-use super::{Admin, Haproxy, ServerReading, haproxy::answer::Stat};
+use super::{
+    Admin, Haproxy, ServerReading,
+    haproxy::{answer::Stat, streams},
+};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::spec::{BalancerSpec, Hold, pace::Pace};
@@ -34,7 +37,7 @@ const EMPTY_WITHIN: Duration = Duration::from_secs(15);
 /// The settings that a hold changes, written as `hold=maint n1=0 n2=100`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Saved {
-    /// States of the maintenance server and the hold server, in the order in which they are reverted.
+    /// States of the maintenance server and the hold's servers, in the order in which they are reverted.
     pub states: Vec<(String, Admin)>,
     /// `maxconn` of the members' servers; 0 is no limit.
     pub limits: Vec<(String, u64)>,
@@ -47,6 +50,7 @@ impl Saved {
             .iter()
             .cloned()
             .chain([Hold::SERVER.to_owned()])
+            .chain(uploads::has_lines(haproxy).await?.then(|| Hold::UPLOADS.to_owned()))
             .map(|server| (server, Admin::Maint));
         let limits = spec.servers.values().map(|server| (server.clone(), 0));
         Self { states: states.collect(), limits: limits.collect() }.read_again(haproxy).await
@@ -108,9 +112,15 @@ impl Totals {
         let errors = |row: &str| stat.count(row, "hrsp_5xx") + stat.count(row, "hrsp_other");
         let pages =
             spec.maintenance.as_ref().map_or(0, |page| stat.count(page, "stot").saturating_sub(errors(page)));
+        // In a `listen` section, what a rule refuses never reaches the backend's row.
+        let refused =
+            stat.count(Stat::FRONTEND, "hrsp_5xx").saturating_sub(stat.count(Stat::BACKEND, "hrsp_5xx"));
         // Each retry counts as a session of its own.
-        let held = stat.count(Hold::SERVER, "stot").saturating_sub(stat.count(Hold::SERVER, "wretr"));
-        Self { held, failed: errors(Stat::BACKEND) + pages }
+        let held = |server| stat.count(server, "stot").saturating_sub(stat.count(server, "wretr"));
+        Self {
+            held: held(Hold::SERVER) + held(Hold::UPLOADS),
+            failed: errors(Stat::BACKEND) + pages + refused + stat.count(Hold::UPLOADS, "cli_abrt"),
+        }
     }
 
     #[must_use]

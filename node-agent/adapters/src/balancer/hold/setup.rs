@@ -1,5 +1,6 @@
 //! Whether a backend can hold requests. The runtime API shows its servers; the other lines are only in HAProxy's files.
 
+use super::uploads;
 use crate::{
     HostCode,
     balancer::{Haproxy, haproxy::answer::Stat},
@@ -60,7 +61,12 @@ pub async fn check(
         ));
     }
     let seen = match settings {
-        Some(_) => "it can hold requests".to_owned(),
+        Some(_) if uploads::members(haproxy, spec).await.is_some() => "it can hold requests".to_owned(),
+        Some(_) if uploads::has_lines(haproxy).await? => {
+            "it can hold requests, but large ones get 503".to_owned()
+        }
+        Some(_) => "it can hold requests, but large ones are ended; lockkeeper setup adds the lines for them"
+            .to_owned(),
         None => format!(
             "it has the hold server; only an executor on HAProxy's host can verify {}",
             unseen.join(", ")

@@ -66,7 +66,7 @@ impl Nginx {
             changes.iter().filter_map(|change| change.server.as_ref()).collect();
         let after =
             wanted.iter().fold(before.clone(), |text, (server, down)| edit::set_down(&text, server, *down));
-        let after = edit::with_gate(&after, self.gate(instance).map(|gate| gate.port));
+        let after = edit::with_gate(&after, self.gate(instance).report().map(|gate| gate.port));
         let servers: Vec<&str> = wanted.iter().map(|(server, _)| server.as_str()).collect();
         // Configuration management may have taken the include away.
         let test = async || {

@@ -1,109 +1,77 @@
-//! The agent's side of the [`gate`]. Its server line comes with the last drain and goes with the first admission, so it costs no reload.
+//! Holding requests in nginx. The gate is the upstream's only server while all members are down. Its server line comes with the last
+//! drain and goes with the first admission, so it costs no reload.
 
-use super::{
-    Nginx, files,
-    gate::{self, Orders, Report},
-    instance::Instance,
-};
-use crate::{
-    HostCode,
-    spawn::{
-        background,
-        spool::{read_json, write_json},
-    },
-};
+use super::{Nginx, instance::Instance};
+use crate::balancer::gate::{Gate, Members, Opening};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{ids::Token, rollout::hold::HoldFigures, spec::Hold};
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
-use tokio::time::{Instant, sleep};
+use lockkeeper_core::{rollout::hold::HoldFigures, spec::Hold};
+use lockkeeper_setup::nginx::{Configuration, WorkerLimits};
+use std::path::Path;
 
-impl Nginx {
-    fn orders_file(&self, instance: &Instance) -> PathBuf {
-        instance.directory.join(format!(".{}.gate", self.upstream))
+/// What nginx's workers may have open.
+pub(super) struct Limits {
+    /// After the next reload.
+    pub found: WorkerLimits,
+    /// What `setup` writes. In a container, nginx may be unable to exceed its hard limit.
+    pub wanted: WorkerLimits,
+    workers: u64,
+}
+
+impl Limits {
+    pub fn of(instance: &Instance, configuration: &Configuration) -> Self {
+        let active = instance.workers().unwrap_or_default().iter().filter(|worker| !worker.retired).count();
+        let (workers, (soft, hard)) =
+            (active.max(1) as u64, instance.files_max().unwrap_or((1024, u64::MAX)));
+        let wanted = WorkerLimits::for_hold(workers);
+        let wanted = WorkerLimits { files: wanted.files.min(hard), ..wanted };
+        Self { found: configuration.worker_limits(soft), wanted, workers }
     }
 
-    /// The report of the gate, if it is open and runs.
-    pub(super) fn gate(&self, instance: &Instance) -> Option<Report> {
-        let file = self.orders_file(instance);
-        let (orders, report): (Orders, Report) =
-            (read_json(&file).ok()??, read_json(&gate::report_file(&file)).ok()??);
-        (orders.id == report.id && report.process.lives()).then_some(report)
+    fn capacity(&self) -> u64 {
+        self.found.capacity(self.workers)
+    }
+}
+
+impl Nginx {
+    pub(super) fn gate(&self, instance: &Instance) -> Gate {
+        Gate(instance.directory.join(format!(".{}.gate", self.upstream)))
     }
 
     /// Whether requests would be held.
     pub async fn has_gate(&self) -> Result<bool, Failure> {
-        Ok(self.gate(self.instance().await?).is_some())
+        Ok(self.gate(self.instance().await?).report().is_some())
     }
 
-    /// Starts the gate, or gives the running one a new budget.
-    pub async fn open_gate(&self, program: &Path, id: &str, round: Token, hold: Hold) -> Result<(), Failure> {
+    pub(in crate::balancer) async fn open_gate(
+        &self,
+        program: &Path,
+        opening: Opening,
+    ) -> Result<(), Failure> {
         let instance = self.instance().await?;
-        let file = self.orders_file(instance);
-        let per_request =
-            read_json::<Orders>(&file).ok().flatten().is_some_and(|old| old.id == id && old.per_request);
-        write_json(
-            &file,
-            &Orders {
-                id: id.to_owned(),
-                round,
-                hold,
-                halted: false,
-                per_request,
-                servers: self.loaded_file(instance),
-            },
-        )?;
-        let (log, begin) = (file.with_extension("log"), Instant::now());
-        if self.gate(instance).is_none() {
-            let arguments = ["step-runner".as_ref(), "--gate".as_ref(), file.as_os_str()];
-            background::start(program, &arguments, &log).map_err(files::failed(program))?;
-        }
-        while self.gate(instance).is_none() {
-            if begin.elapsed() > Duration::from_secs(20) {
-                return Err(
-                    HostCode::HoldSetup.failure(format!("the gate did not start; see {}", log.display()))
-                );
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
+        let limits = Limits::of(instance, &instance.tested().await?);
+        let members = Members::Nginx(self.loaded_file(instance));
+        self.gate(instance).open(program, opening, members, limits.capacity()).await?;
         self.change(None).await
     }
 
-    /// While the rollout is halted, nobody waits.
+    /// While the rollout is halted, nobody waits. A worker that is full drops requests before the gate can count them.
     pub async fn steer_gate(&self, halted: bool, per_request: bool) -> Result<(), Failure> {
-        let file = self.orders_file(self.instance().await?);
-        match read_json::<Orders>(&file)? {
-            Some(orders) if (orders.halted, orders.per_request) != (halted, per_request) => {
-                Ok(write_json(&file, &Orders { halted, per_request, ..orders })?)
-            }
-            _ => Ok(()),
+        let instance = self.instance().await?;
+        let (gate, mut overflowed) = (self.gate(instance), false);
+        if gate.report().is_some_and(|report| report.waiting > 0) {
+            let read =
+                async { Ok::<_, Failure>(Limits::of(instance, &instance.tested().await?).found.connections) };
+            let connections =
+                self.connections_max.get_or_try_init(|| read).await.map_or(u64::MAX, |known| *known);
+            overflowed =
+                instance.workers().unwrap_or_default().iter().any(|worker| worker.is_full(connections));
         }
+        gate.steer(halted, per_request, overflowed)
     }
 
-    /// Waits until the gate has passed its requests on, and closes it.
     pub async fn close_gate(&self) -> Result<Option<HoldFigures>, Failure> {
-        let instance = self.instance().await?;
-        let (file, begin) = (self.orders_file(instance), Instant::now());
-        let limit = read_json::<Orders>(&file)
-            .ok()
-            .flatten()
-            .map_or(Hold::PACE_MAX, |orders| orders.hold.pace_limit());
-        let report = loop {
-            // Long enough for a fresh report.
-            sleep(Duration::from_millis(250)).await;
-            match self.gate(instance) {
-                Some(report)
-                    if report.waiting > 0 && begin.elapsed() < Duration::from(limit.max(Hold::PACE_MAX)) => {}
-                report => break report,
-            }
-        };
-        [&file, &gate::report_file(&file), &file.with_extension("log")]
-            .into_iter()
-            .try_for_each(|file| files::remove(file))?;
-        self.change(None).await?;
-        Ok(report.map(|report| report.figures))
+        let figures = self.gate(self.instance().await?).close().await?;
+        self.change(None).await.map(|()| figures)
     }
 
     /// Whether a location passes requests to this upstream, and none would end the longest wait.
@@ -114,9 +82,18 @@ impl Nginx {
             && timeouts.into_iter().all(|(_, seconds)| seconds > Hold::AUTO.configured_seconds()))
     }
 
-    /// Time-outs of locations that use this upstream, if they would end a wait before the budget does.
+    /// Time-outs that would end a wait before the budget does, and limits below those that `setup` writes.
     pub async fn hold_warnings(&self, hold: Hold) -> Result<Vec<String>, Failure> {
-        let (configuration, budget) = (self.instance().await?.tested().await?, hold.configured_seconds());
+        let instance = self.instance().await?;
+        let (configuration, budget) = (instance.tested().await?, hold.configured_seconds());
+        let limits = Limits::of(instance, &configuration);
+        let capacity = limits.capacity();
+        let small = (hold.auto && capacity < limits.wanted.capacity(limits.workers) / 2).then(|| {
+            format!(
+                "only {capacity} requests can wait, and further ones get 503; lockkeeper setup raises worker_connections and \
+                 worker_rlimit_nofile"
+            )
+        });
         let short =
             configuration.read_timeouts(&self.upstream).into_iter().filter(|(_, seconds)| *seconds <= budget);
         Ok(short
@@ -128,6 +105,7 @@ impl Nginx {
                 };
                 format!("held requests fail after {seconds} s, whatever the plan says; {remedy}")
             })
+            .chain(small)
             .collect())
     }
 }

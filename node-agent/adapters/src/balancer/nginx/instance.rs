@@ -31,6 +31,8 @@ pub(super) struct Instance {
     pid_file: PathBuf,
     /// Whether its workers can exit in the middle of a response; see [`linger`].
     exits_early: bool,
+    /// Whether it keeps its connections to servers unless an upstream says otherwise.
+    pub keeps_connections: bool,
 }
 
 pub(super) struct Worker {
@@ -55,8 +57,19 @@ impl Instance {
         let top = parse(&format!("{}\n{}", given("-g").unwrap_or_default(), String::from_utf8_lossy(&text)));
         let pid = top.iter().find(|directive| directive.word(0) == "pid").map(|directive| directive.word(1));
         let pid_file = prefix.join(pid.or(built("--pid-path=")).unwrap_or("logs/nginx.pid"));
-        let exits_early = linger::is_needed(&build.stderr);
-        Ok(Self { directory: main.with_file_name("lockkeeper"), pid_file, command, exits_early })
+        let version =
+            build.stderr.lines().next().and_then(|line| line.split_once('/')).map_or("", |(_, rest)| rest);
+        let version =
+            Vec::from_iter(version.split(['.', ' ']).map_while(|number| number.parse::<u32>().ok()));
+        let is_before = |other: [u32; 3]| !version.is_empty() && version[..] < other[..];
+        let (exits_early, keeps_connections) = (is_before(linger::FIXED_IN), !is_before([1, 29, 7]));
+        Ok(Self {
+            directory: main.with_file_name("lockkeeper"),
+            pid_file,
+            command,
+            exits_early,
+            keeps_connections,
+        })
     }
 
     async fn call(&self, arguments: &[&str], code: HostCode) -> Result<String, Failure> {
@@ -75,17 +88,21 @@ impl Instance {
         Ok(Configuration::read(&self.call(&["-t", "-T"], HostCode::NginxTest).await?))
     }
 
-    pub fn workers(&self) -> Result<Vec<Worker>, Failure> {
-        let title = |pid| proc::argv(pid).join(" ");
+    fn master(&self) -> Result<proc::Process, Failure> {
         let pid = fs::read_to_string(&self.pid_file).ok().and_then(|text| text.trim().parse().ok());
-        let master = pid
-            .filter(|pid| title(*pid).contains("master process"))
-            .and_then(proc::process)
-            .ok_or_else(|| {
-                let text =
-                    format!("nginx is not running: {} names no master process", self.pid_file.display());
-                HostCode::BalancerUnreachable.failure(text)
-            })?;
+        pid.filter(|pid| title(*pid).contains("master process")).and_then(proc::process).ok_or_else(|| {
+            let text = format!("nginx is not running: {} names no master process", self.pid_file.display());
+            HostCode::BalancerUnreachable.failure(text)
+        })
+    }
+
+    /// The soft and the hard limit of open files that new workers inherit.
+    pub fn files_max(&self) -> Option<(u64, u64)> {
+        files_max(&self.master().ok()?)
+    }
+
+    pub fn workers(&self) -> Result<Vec<Worker>, Failure> {
+        let master = self.master()?;
         let parent = format!("\nPPid:\t{}\n", master.pid);
         let is_child = |process: &proc::Process| {
             process.group == master.group
@@ -153,6 +170,13 @@ impl Worker {
         }
     }
 
+    /// Whether it can take no further connection, of which its configuration allows so many.
+    pub fn is_full(&self, connections: u64) -> bool {
+        let open = fs::read_dir(format!("/proc/{}/fd", self.process.pid))
+            .map_or(0, |entries| entries.count() as u64);
+        open >= connections.min(files_max(&self.process).map_or(u64::MAX, |(soft, _)| soft))
+    }
+
     /// Whether it certainly started after a file was last written.
     pub fn is_newer_than(&self, file: &Path) -> bool {
         let written = fs::metadata(file).and_then(|meta| meta.modified()).ok();
@@ -163,6 +187,16 @@ impl Worker {
         let started = 0;
         written.is_some_and(|written| started > written.as_secs())
     }
+}
+
+fn title(pid: u32) -> String {
+    proc::argv(pid).join(" ")
+}
+
+fn files_max(process: &proc::Process) -> Option<(u64, u64)> {
+    let limits = fs::read_to_string(format!("/proc/{}/limits", process.pid)).ok()?;
+    let mut numbers = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?.split_whitespace();
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
 pub(super) fn uncounted(error: io::Error) -> Failure {

@@ -30,12 +30,8 @@ const OPEN_LIMIT: Duration = Duration::from_millis(500);
 /// By default nginx closes a silent connection after this time.
 const LINGER_MAX: Duration = Duration::from_secs(60);
 
-/// Whether the nginx that prints this for `-V` needs the help.
-pub(super) fn is_needed(build: &str) -> bool {
-    let version = build.lines().next().and_then(|line| line.split_once('/')).map_or("", |(_, rest)| rest);
-    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
-    matches!((numbers.next(), numbers.next()), (Some(1), Some(..24)))
-}
+/// The first version that needs no such help.
+pub(super) const FIXED_IN: [u32; 3] = [1, 24, 0];
 
 /// Whether this is nginx's end of such a connection.
 pub(super) fn is_ours(socket: &Socket) -> bool {

@@ -2,10 +2,10 @@
 //! no worker has a connection to it.
 
 mod change;
-pub(crate) mod gate;
 mod hold;
 mod instance;
 mod linger;
+mod requests;
 #[cfg(unix)]
 pub(super) mod running;
 mod setup;
@@ -15,13 +15,10 @@ use super::{
     Admin, ServerReading, files,
     sockets::{self, Socket},
 };
-use crate::{
-    HostCode,
-    exec::{Job, direct},
-};
+use crate::HostCode;
 use instance::{Instance, Worker, uncounted};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{step::endpoint, time::Millis};
+use lockkeeper_core::step::endpoint;
 use lockkeeper_setup::nginx::{servers, with_port};
 use std::{collections::BTreeSet, fs, io, net::SocketAddr, path::PathBuf};
 use tokio::sync::OnceCell;
@@ -32,6 +29,8 @@ pub struct Nginx {
     upstream: String,
     command: Vec<String>,
     instance: OnceCell<Instance>,
+    connections_max: OnceCell<u64>,
+    carriage: OnceCell<requests::Carriage>,
 }
 
 impl Nginx {
@@ -39,7 +38,13 @@ impl Nginx {
     pub fn new(upstream: &str, command: &[String]) -> Result<Self, Failure> {
         // It becomes part of a file name and of a directive.
         let upstream = super::haproxy::checked(upstream)?.to_owned();
-        Ok(Self { upstream, command: command.to_vec(), instance: OnceCell::new() })
+        Ok(Self {
+            upstream,
+            command: command.to_vec(),
+            instance: OnceCell::new(),
+            connections_max: OnceCell::new(),
+            carriage: OnceCell::new(),
+        })
     }
 
     /// The logs of this upstream's requests; none if the configuration cannot be read.
@@ -132,7 +137,7 @@ impl Nginx {
     }
 
     /// Clients of old workers that have no upstream connection, such as an upload that is still being buffered. Those workers may
-    /// yet pass them to a server that is `down` by now.
+    /// yet pass them to a server that is `down` by now. A client that is being sent a response is past that.
     pub async fn undecided(&self) -> Result<usize, Failure> {
         let workers = self.instance().await?.workers()?;
         let table = sockets::all().map_err(uncounted)?;
@@ -144,7 +149,10 @@ impl Nginx {
                 .iter()
                 .filter(|s| s.open && own.contains(&s.inode) && !linger::is_ours(s))
                 .partition(|s| ports.contains(&s.local.port()));
-            undecided += clients.len().saturating_sub(upstream.len());
+            undecided += clients
+                .len()
+                .saturating_sub(upstream.len())
+                .min(clients.iter().filter(|s| !s.is_sending).count());
         }
         Ok(undecided)
     }
@@ -152,13 +160,7 @@ impl Nginx {
     /// Resets nginx's connections to this server, and no others.
     async fn reset_connections(&self, server: &str) -> Result<(), Failure> {
         let open = connections(&self.instance().await?.workers()?, server).await?;
-        for batch in open.chunks(100) {
-            let filter: Vec<String> =
-                batch.iter().map(|s| format!("( src {} and dst {} )", s.local, s.remote)).collect();
-            let argv = ["ss", "-K", "-tn", &filter.join(" or ")].map(str::to_owned);
-            direct::run(&Job::look(argv.into(), Millis::from_secs(5))).await?.check_exit("ss -K", &[])?;
-        }
-        Ok(())
+        requests::reset(&Vec::from_iter(open.iter().map(requests::filter))).await
     }
 
     /// `upstream/server`, for people.

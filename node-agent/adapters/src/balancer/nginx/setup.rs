@@ -1,7 +1,7 @@
 //! Moving an upstream's servers into Lockkeeper's file and back, and checking the result. The configuration keeps its meaning, so
 //! nginx is not reloaded.
 
-use super::{Nginx, files, instance::Instance};
+use super::{Nginx, files, hold::Limits, instance::Instance};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_setup::nginx::{
@@ -221,16 +221,17 @@ impl Nginx {
         Ok((configuration, enabled))
     }
 
-    /// Raises the read time-outs that would end `hold = "auto"` early. They take effect with the reload of the first drain.
+    /// Raises the read time-outs and limits that would end `hold = "auto"` early. They take effect with the reload of the first drain.
     pub async fn enable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
-        self.rewrite(dry, |_, configuration| {
+        self.rewrite(dry, |instance, configuration| {
             self.find(configuration)?;
             if let Some(why) = configuration.hold_obstacle(&self.upstream) {
                 return Err(
                     HostCode::HoldSetup.failure(format!("cannot prepare upstream {}: {why}", self.upstream))
                 );
             }
-            edits_of(configuration, configuration.with_hold(&self.upstream))
+            let Limits { found, wanted, .. } = Limits::of(instance, configuration);
+            edits_of(configuration, configuration.with_hold(&self.upstream, found, wanted))
         })
         .await
     }

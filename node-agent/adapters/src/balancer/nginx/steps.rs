@@ -4,7 +4,7 @@ use super::Nginx;
 use crate::{
     HostCode,
     balancer::{
-        Admin, Balancer, BalancerCheck, Entries, ServerReading, all_servers,
+        Admin, Balancer, BalancerCheck, Entries, Request, ServerReading, all_servers,
         drain::{Watch, insist},
         program::command_line,
     },
@@ -35,6 +35,14 @@ impl Balancer for Nginx {
 
     async fn end_sessions(&self, server: &str) -> Result<bool, Failure> {
         self.reset_connections(server).await.map(|()| true)
+    }
+
+    async fn requests(&self, servers: &[&str]) -> Option<Vec<Request>> {
+        self.open_requests(servers).await.ok()
+    }
+
+    async fn end_requests(&self, requests: &[Request]) -> Result<(), Failure> {
+        super::requests::reset(&Vec::from_iter(requests.iter().map(|request| request.handle.clone()))).await
     }
 
     fn name_of(&self, server: &str) -> String {

@@ -5,7 +5,8 @@ use crate::{
     HostCode,
     balancer::{
         Admin, Balancer as _, Haproxy, Nginx, admit,
-        hold::{self, Saved},
+        gate::{CAPACITY_MAX, Gate, Opening},
+        hold::{self, Saved, uploads},
         open,
     },
     spawn::spool::{read_optional, write_json},
@@ -76,7 +77,8 @@ async fn before(work: &Work, haproxy: &Haproxy, spec: &BalancerSpec) -> Result<S
     Ok(saved)
 }
 
-pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<(), Failure> {
+pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec, gate: &Gate) -> Result<(), Failure> {
+    uploads::switch_on(haproxy, gate).await?;
     admit::admit_at_once(haproxy, Hold::SERVER).await?;
     if let Some(server) = &spec.maintenance {
         haproxy.admit(server, Admin::Ready).await?;
@@ -85,12 +87,26 @@ pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<
 }
 
 impl Steps {
-    pub(crate) async fn hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<String, Failure> {
-        match HoldingBalancer::of(spec)? {
-            (HoldingBalancer::Nginx(nginx), hold) => {
-                nginx.open_gate(&self.settings.program, id(work), work.token, hold).await?
+    pub(crate) async fn hold_on(
+        &self,
+        work: &Work,
+        server: &MaintenanceServer,
+        spec: &BalancerSpec,
+    ) -> Result<String, Failure> {
+        let ((holding, hold), settings) = (HoldingBalancer::of(spec)?, &self.settings);
+        let directory = settings.data_dir.join("hold");
+        let opening = Opening { id: id(work).to_owned(), round: work.token, hold, directory };
+        match holding {
+            HoldingBalancer::Nginx(nginx) => nginx.open_gate(&settings.program, opening).await?,
+            HoldingBalancer::Haproxy(haproxy) => {
+                let gate = uploads::gate(&settings.data_dir, &server.balancer);
+                if let Some(members) = uploads::members(&haproxy, spec).await
+                    && let Err(failure) = gate.open(&settings.program, opening, members, CAPACITY_MAX).await
+                {
+                    tracing::warn!(%failure, "without the gate, large requests get 503 during the outage");
+                }
+                switch_on(&haproxy, spec, &gate).await?;
             }
-            (HoldingBalancer::Haproxy(haproxy), _) => switch_on(&haproxy, spec).await?,
         }
         Ok(String::new())
     }
@@ -121,10 +137,14 @@ impl Steps {
             (HoldingBalancer::Nginx(nginx), _) => nginx.close_gate().await?,
             (HoldingBalancer::Haproxy(haproxy), hold) => {
                 let saved = before(work, &haproxy, spec).await?;
-                hold::release(&haproxy, &saved, hold).await?;
+                // HAProxy counts the gate's requests too.
+                let gate = uploads::gate(&self.settings.data_dir, &server.balancer);
+                let (released, closed) = tokio::join!(hold::release(&haproxy, &saved, hold), gate.close());
+                released.and(closed)?;
                 for (server, state) in &saved.states {
                     haproxy.set(server, *state).await?;
                 }
+                uploads::switch_off(&haproxy).await?;
                 let file = hold_watch::file(&self.settings.data_dir, &server.balancer);
                 hold_watch::figures(&file, id(work), &haproxy, spec).await
             }

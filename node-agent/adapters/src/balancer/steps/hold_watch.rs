@@ -5,8 +5,9 @@ use super::hold::{HoldingBalancer, switch_on};
 use crate::{
     balancer::{
         Admin, Haproxy,
+        gate::Gate,
         haproxy::answer::Stat,
-        hold::{self, Saved, Totals},
+        hold::{self, Saved, Totals, uploads},
     },
     clock,
     spawn::spool::{read_json, write_json},
@@ -91,7 +92,7 @@ pub(super) async fn figures(
     measured.count(&haproxy.stat().await.ok()?, spec, false);
     let Totals { held, failed } = measured.carried.plus(measured.so_far);
     let longest_wait_ms = if held == 0 { 0 } else { measured.longest() };
-    Some(HoldFigures { held, longest_wait_ms, failed, reloads: measured.reloads })
+    Some(HoldFigures { held, longest_wait_ms, failed, reloads: measured.reloads, cut: 0 })
 }
 
 /// Watches one round of one hold.
@@ -99,6 +100,8 @@ pub struct HoldWatch {
     holding: HoldingBalancer,
     hold: Hold,
     file: PathBuf,
+    /// That of HAProxy.
+    gate: Gate,
     /// Since when no member has served.
     outage: Option<BootTime>,
     /// The wall clock at the previous look.
@@ -117,6 +120,7 @@ impl HoldWatch {
             holding,
             hold,
             file: file(data, &open.balancer),
+            gate: uploads::gate(data, &open.balancer),
             outage: None,
             looked: clock::wall_ms(),
             reloaded: false,
@@ -153,7 +157,7 @@ impl HoldWatch {
         measured.follow(pid);
         self.reloaded |= measured.lost;
         if measured.lost && open.in_force && !open.halted {
-            switch_on(haproxy, &open.spec).await?;
+            switch_on(haproxy, &open.spec, &self.gate).await?;
             tracing::warn!(balancer = %open.balancer, "HAProxy was reloaded; requests are held again");
             measured.lost = false;
         }
@@ -170,6 +174,7 @@ impl HoldWatch {
         // No step will lift the pace of a member that is back.
         let throttled =
             !open.goes_on && serving.iter().any(|((server, own), _)| stat.count(server, "slim") != *own);
+        let steered = self.gate.steer(spent || open.halted, open.per_request, false);
         if spent || throttled {
             hold::release(haproxy, &saved, self.hold).await?;
             tracing::warn!(balancer = %open.balancer, halted = open.halted, "requests are no longer held");
@@ -188,6 +193,6 @@ impl HoldWatch {
         if old.as_ref() != Some(&measured) {
             write_json(&self.file, &measured)?;
         }
-        Ok(())
+        steered
     }
 }

@@ -1,6 +1,7 @@
 //! Drain and Admit as steps: capture, act, prove by what the balancer itself reports.
 
 pub(crate) mod answer;
+mod drain;
 mod front;
 pub(crate) mod hold;
 mod hold_watch;
@@ -9,8 +10,8 @@ pub(crate) mod responses;
 pub use hold_watch::HoldWatch;
 
 use super::{
-    Admin, Away, Balancer, Entries, Haproxy, ServerReading, admit::admit_at_once, all_servers,
-    drain as draining, open,
+    Admin, Away, Balancer, Entries, Haproxy, ServerReading, admit::admit_at_once, all_servers, hold::uploads,
+    open,
 };
 use crate::{
     HostCode,
@@ -23,7 +24,7 @@ use lockkeeper_core::{
     plan::action::BalancerServer,
     rollout::Word,
 };
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, path::Path};
 
 pub(super) fn named(work: &Work, name: &BalancerName) -> Result<Box<dyn Balancer>, Failure> {
     let spec = work.targets.balancers.get(name).ok_or_else(|| {
@@ -198,52 +199,6 @@ fn no_such_server(
     Ok(Precheck::Mismatch { expected, found: failure.to_string() })
 }
 
-pub(crate) async fn drain(work: &Work, server: &BalancerServer) -> Result<String, Failure> {
-    let balancer = named(work, &server.balancer)?;
-    if balancer.is_set_by_members() {
-        return Ok(String::new());
-    }
-    let spec = work
-        .targets
-        .balancers
-        .get(&server.balancer)
-        .filter(|_| work.inputs.contains_key(lockkeeper_core::rollout::hold::OPEN));
-    let drained = match spec.and_then(|spec| Some((spec, spec.hold?))) {
-        Some((spec, hold)) => {
-            let drained =
-                Box::pin(super::hold::drain(&*balancer, spec, hold, &server.server, server.wait)).await?;
-            if let Some(haproxy) = balancer.as_kind::<Haproxy>() {
-                super::hold::pace(haproxy, &server.server, hold).await?;
-            }
-            drained
-        }
-        None => draining::drain(&*balancer, &server.server, server.wait).await?,
-    };
-    let mut told = Vec::new();
-    if drained.ended_for_hold > 0 {
-        told.push(format!(
-            "{} open connections were ended, because held requests were waiting",
-            drained.ended_for_hold
-        ));
-    }
-    if drained.forced > 0 {
-        told.push(format!(
-            "drain forced at its deadline: {} sessions were still open after {} and were ended",
-            drained.forced, server.wait
-        ));
-    }
-    if drained.left_open > 0 {
-        told.push(format!(
-            "{} sessions were still open after {}; the balancer cannot end them, so they end when the application stops",
-            drained.left_open, server.wait
-        ));
-    }
-    if drained.set_again > 0 {
-        told.push(format!("the balancer had lost the setting {} times and was set again", drained.set_again));
-    }
-    Ok(told.join("\n"))
-}
-
 pub(crate) async fn look_admitted(work: &Work, server: &BalancerServer) -> Result<Precheck, Failure> {
     let (balancer, wanted) = (named(work, &server.balancer)?, wanted(work)?);
     let reading = match balancer.read(&server.server).await {
@@ -270,10 +225,15 @@ fn left_out(wanted: Admin) -> &'static str {
     }
 }
 
-pub(crate) async fn admit(work: &Work, server: &BalancerServer) -> Result<String, Failure> {
+pub(crate) async fn admit(work: &Work, server: &BalancerServer, data: &Path) -> Result<String, Failure> {
     let (balancer, wanted) = (named(work, &server.balancer)?, wanted(work)?);
     if balancer.is_set_by_members() {
         return Ok(String::new());
+    }
+    if let Some(haproxy) = balancer.as_kind::<Haproxy>().filter(|_| drain::hold_of(work, server).is_some()) {
+        // The admission itself waits for an HAProxy that does not answer.
+        let ended = uploads::end_unread(haproxy, &uploads::gate(data, &server.balancer)).await;
+        tracing::debug!(?ended, "large requests that waited in HAProxy");
     }
     let at_once = at_once(work, server, wanted);
     let reading = if at_once {
@@ -315,6 +275,7 @@ impl Steps {
                 let mut done = self.attempt(work).done(found.evidence)?;
                 super::steps::responses::at_drain(work, server, &*balancer, &mut done).await;
                 self.add_front(work, server, &mut done);
+                self.add_drain_figures(work, &mut done);
                 Postcheck::Proven(done)
             }
             other => other,
