@@ -14,6 +14,9 @@ pub const JOBS_FEATURE: u32 = 11;
 /// Input of a stop, and of the health check after a start: the [`Occasion`], as JSON.
 pub const OCCASION: &str = "jobs.occasion";
 
+/// Output of a wait that has found a job running.
+pub const JOBS_SEEN: &str = "jobs.seen";
+
 /// Jobs that a member still ran when a wait for them ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningJobs {

@@ -17,7 +17,7 @@ use crate::{
     ids::MemberName,
     observe::{Responses, ResponsesQuery, Usage, WriteActivity},
     plan::{Action, Direction, SharedTarget, Step, action::BalancerServer},
-    spec::{BalancerKind, OnFailure},
+    spec::{Counting, OnFailure},
     time::{LogTime, Millis, span},
 };
 use serde::{Deserialize, Serialize};
@@ -132,11 +132,13 @@ pub fn writes_have_stopped(
     counted_for: Millis,
     activity: WriteActivity,
 ) -> bool {
-    // A short visit of a crawler raises the refusals too, but seldom so far.
-    let refusals_rose =
-        after.refused >= after.total / 4 && has_risen(before, after, |responses| responses.refused);
     after.good().saturating_mul(1000) >= counted_for.0.saturating_mul(BUSY_RATE).max(1)
-        && usage::is_too_silent(activity, refusals_rose)
+        && usage::is_too_silent(activity, refusals_rose(before, after))
+}
+
+/// A short visit of a crawler raises the refusals too, but seldom so far.
+fn refusals_rose(before: Responses, after: Responses) -> bool {
+    after.refused >= after.total / 4 && has_risen(before, after, |responses| responses.refused)
 }
 
 /// The result for a rollout; `rollout.responses` in `status --json`.
@@ -159,6 +161,12 @@ pub struct Analysis {
 }
 
 impl Analysis {
+    /// The old release wrote before the upgrade, so after a rollback silence alone more likely means that the writer has finished.
+    fn misses_writes(&self, counted_for: Millis, activity: WriteActivity) -> bool {
+        writes_have_stopped(self.before, self.after, counted_for, activity)
+            && (!self.rolled_back || refusals_rose(self.before, self.after))
+    }
+
     pub fn word(&self) -> Word {
         if self.error_rate == ErrorRate::Doubtful { Word::RefusalsRose } else { Word::ErrorsRose }
     }
@@ -222,6 +230,10 @@ fn admissions(rollout: &Rollout) -> Vec<(LogTime, &BalancerServer)> {
     all
 }
 
+fn counting(rollout: &Rollout, at: &BalancerServer) -> Option<Counting> {
+    Some(rollout.plan.targets.balancers.get(&at.balancer)?.kind.capabilities().counts)
+}
+
 /// The admitted servers that are counted, each with whether the count is its own.
 fn counted(rollout: &Rollout) -> Vec<(&BalancerServer, bool)> {
     let plan = &rollout.plan;
@@ -235,7 +247,7 @@ fn counted(rollout: &Rollout) -> Vec<(&BalancerServer, bool)> {
     }
     let mut whole_sites = BTreeSet::new();
     let servers = admissions.into_iter().filter_map(|(_, at)| {
-        let own = !matches!(plan.targets.balancers.get(&at.balancer)?.kind, BalancerKind::Nginx { .. });
+        let own = counting(rollout, at)? != Counting::WholeSite;
         let counts = rollout.outputs.contains_key(&cursor_key(at));
         (counts && (own || whole_sites.insert(&at.balancer))).then_some((at, own))
     });
@@ -298,7 +310,7 @@ pub fn analyse(rollout: &Rollout, counts: &Counts, usage: &Usage, now: LogTime) 
     }
     let stopped = usage::activities(rollout, usage)
         .into_iter()
-        .find(|(_, activity)| writes_have_stopped(before, found.after, counted_for(rollout, now), *activity));
+        .find(|(_, activity)| found.misses_writes(counted_for(rollout, now), *activity));
     match page.or(stopped.map(|(database, activity)| UsageFault::WritesStopped { database, activity })) {
         None => Some(found),
         fault => Some(Analysis { error_rate: ErrorRate::Risen, fault, ..found }),
@@ -349,7 +361,7 @@ pub(super) fn watching(state: &State, rollout: &Rollout, facts: &Facts) -> Optio
     let found = analyse(rollout, &facts.responses, &facts.usage, now);
     let may_stop = |activity: WriteActivity, found: &Analysis| {
         let later = WriteActivity { silent: activity.silent.map(|_| WRITE_AWAITED), ..activity };
-        writes_have_stopped(found.before, found.after, counted_for(rollout, now), later)
+        found.misses_writes(counted_for(rollout, now), later)
     };
     let awaits_write =
         found.as_ref().filter(|found| found.error_rate != ErrorRate::Risen).is_some_and(|found| {
@@ -382,8 +394,7 @@ pub(super) fn good_answers(rollout: &Rollout, live: Option<&Counts>) -> Option<u
         }
     });
     let good = |(at, serves): (&BalancerServer, bool)| {
-        let is_exact =
-            matches!(rollout.plan.targets.balancers.get(&at.balancer)?.kind, BalancerKind::Haproxy { .. });
+        let is_exact = counting(rollout, at)? == Counting::PerServer;
         let earlier = rollout.outputs.get(&good_key(at)).map(|good| good.parse::<u64>().ok());
         let now = match live {
             Some(live) if serves => live.get(&name(rollout, at))?.good(),
@@ -400,8 +411,7 @@ pub(super) fn before(rollout: &Rollout) -> Responses {
     let drains = rollout.plan.steps.iter().filter(|step| !step.ends_stay).filter_map(|step| {
         let Action::Drain(at) = &step.action else { return None };
         let recorded = serde_json::from_slice(rollout.outputs.get(&before_key(at))?.as_bytes()).ok()?;
-        let own =
-            !matches!(rollout.plan.targets.balancers.get(&at.balancer)?.kind, BalancerKind::Nginx { .. });
+        let own = counting(rollout, at)? != Counting::WholeSite;
         (own || whole_sites.insert(&at.balancer)).then_some::<Responses>(recorded)
     });
     drains.sum()
@@ -428,10 +438,17 @@ pub(super) fn failure(rollout: &Rollout, facts: &Facts) -> Option<HaltCause> {
 
 /// The health check of a member that the policy can set aside, because another one answers well.
 fn fails_alone(rollout: &Rollout, counts: &Counts, member: &MemberName) -> Option<crate::ids::StepId> {
-    let plan = &rollout.plan;
+    let (plan, before) = (&rollout.plan, before(rollout));
     let answers_well = |(at, _): &(&BalancerServer, bool)| {
         let after = counts.get(&name(rollout, at)).copied().unwrap_or_default();
-        at.member != *member && after.good() >= ERRORS_MIN && after.total - after.good() <= after.total / 10
+        // A member that has the same fault may have met it less often so far.
+        let is_as_before = after.errors < ERRORS_MIN
+            || after.errors.saturating_mul(before.total)
+                < after.total.saturating_mul(before.errors).saturating_mul(2);
+        at.member != *member
+            && after.good() >= ERRORS_MIN
+            && after.total - after.good() <= after.total / 10
+            && is_as_before
     };
     let may = rollout.automatic.recovers
         && plan.policy.on_failure == OnFailure::Rollback

@@ -106,9 +106,13 @@ fn pages(rollout: &Rollout) -> Vec<(Question<'_, PagesQuery>, String)> {
         .collect()
 }
 
-/// Only where responses are counted: without them, no writes may mean no users.
+/// Only where responses are counted: without them, no writes may mean no users. And only if no job was waited for, since the
+/// writes that the trial saw may have ended with it.
 fn writes(rollout: &Rollout) -> Vec<Question<'_, WritesQuery>> {
-    let Some(at) = finished(rollout).filter(|_| super::responses::before(rollout).total > 0) else {
+    let is_comparable = || {
+        super::responses::before(rollout).total > 0 && !rollout.outputs.contains_key(super::jobs::JOBS_SEEN)
+    };
+    let Some(at) = finished(rollout).filter(|_| is_comparable()) else {
         return Vec::new();
     };
     let asked = rollout.trials.iter().filter_map(|(database, trial)| {

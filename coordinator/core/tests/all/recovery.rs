@@ -338,6 +338,15 @@ fn the_last_member_is_watched_and_drained_if_it_alone_fails() {
 }
 
 #[test]
+fn a_member_does_not_fail_alone_while_the_others_have_more_errors_than_before() {
+    let mut scenario = scenario();
+    admit(&mut scenario, 3);
+    count(&mut scenario, &[seen(7, 125), seen(7, 125), seen(10, 10)]);
+    finish(&mut scenario, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut scenario), "restored");
+}
+
+#[test]
 fn a_rollout_does_not_complete_while_requests_get_no_answer() {
     let mut scenario = scenario();
     admit(&mut scenario, 3);

@@ -18,7 +18,8 @@ use lockkeeper_core::{
     rollout::{
         Command,
         evidence::{SURVEY_FRONT, front_key, pages_key},
-        responses::{ErrorRate, error_rate, writes_have_stopped},
+        jobs::JOBS_SEEN,
+        responses::{ErrorRate, analyse, error_rate, writes_have_stopped},
         usage,
     },
     time::{LogTime, Millis},
@@ -147,18 +148,53 @@ fn an_upgrade_whose_scripts_the_balancer_lacks_goes_back() {
     }
 }
 
+/// With the trial's host.
+fn after_a_trial() -> (Scenario, String) {
+    let text = UNATTENDED_SAMPLE.replace("[policy]", "[policy]\non_failure = \"rollback\"");
+    let mut group = Group::new(&text);
+    let trial = crate::trial::tried(TrialVerdict::Succeeded, Millis(1));
+    let host = trial.on.to_string();
+    group.must(None, Command::TrialEnded { database: main(), trial: Box::new(trial) });
+    group.approve_and_start(&group.plan("26.5.0"));
+    (Scenario { group }, host)
+}
+
+#[test]
+fn writes_that_may_have_ended_with_an_awaited_job_are_not_missed() {
+    for seen in [false, true] {
+        let (mut scenario, host) = after_a_trial();
+        finish(&mut scenario, ActionKind::StageRelease, |_| {
+            Vec::from_iter(seen.then(|| (JOBS_SEEN.to_owned(), "true".to_owned())))
+        });
+        admit(&mut scenario, 3);
+        scenario.group.work(|_| false);
+        assert_eq!(asked(&scenario, &host).writes.is_empty(), seen);
+    }
+}
+
+#[test]
+fn after_a_rollback_silence_is_a_failure_only_with_refusals() {
+    for (refused, is_failure) in [(0, false), (150, true)] {
+        let (mut scenario, host) = after_a_trial();
+        roll_back(&mut scenario);
+        count(&mut scenario, &[Responses { refused, ..seen(0, 400) }; 3]);
+        let activity = WriteActivity { measured: Millis(20_000), busy: 15, silent: Some(Millis(40_000)) };
+        scenario.group.usage.writes =
+            asked(&scenario, &host).writes.into_keys().map(|name| (name, activity)).collect();
+        scenario.group.clock += 40_000;
+        assert_eq!(settles(&mut scenario), "restored");
+        let Group { state, responses, usage, clock, .. } = &scenario.group;
+        let found = analyse(&state.history[0], responses, usage, LogTime(*clock)).unwrap();
+        assert_eq!(found.error_rate == ErrorRate::Risen, is_failure, "{found:?}");
+    }
+}
+
 #[test]
 fn an_upgrade_waits_for_a_first_write_unless_the_site_is_quiet() {
     for (answers, writes, end) in
         [(200, false, "restored"), (200, true, "completed"), (2, false, "completed")]
     {
-        let text = UNATTENDED_SAMPLE.replace("[policy]", "[policy]\non_failure = \"rollback\"");
-        let mut group = Group::new(&text);
-        let trial = crate::trial::tried(TrialVerdict::Succeeded, Millis(1));
-        let host = trial.on.to_string();
-        group.must(None, Command::TrialEnded { database: main(), trial: Box::new(trial) });
-        group.approve_and_start(&group.plan("26.5.0"));
-        let mut scenario = Scenario { group };
+        let (mut scenario, host) = after_a_trial();
         admit(&mut scenario, 3);
         scenario.group.work(|_| false);
         let report = |scenario: &mut Scenario, silent| {

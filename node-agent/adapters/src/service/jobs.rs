@@ -11,7 +11,7 @@ use lockkeeper_core::{
     ids::{RolloutId, StepId},
     output::quoted,
     plan::action::{ActionKind, CommandSpec, Jobs, ServiceAction},
-    rollout::jobs::{Occasion, RunningJobs},
+    rollout::jobs::{JOBS_SEEN, Occasion, RunningJobs},
     step::release::NOTE,
 };
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,9 @@ const TRIES: u32 = 3;
 const COUNT_WITHIN: Duration = Duration::from_secs(30);
 
 const RECORD: &str = "jobs.json";
+
+/// A file of the attempt, which exists once its wait has found a job.
+const SEEN: &str = "seen.json";
 
 /// What the last wait has left running. It outlives the attempt, since a repeated stop finds nothing any more.
 #[derive(Serialize, Deserialize)]
@@ -47,6 +50,9 @@ impl Steps {
             if let Some(units) = &units {
                 running.extend(units.running_jobs().await?);
             }
+            if all_along.is_none() && (count > 0 || !running.is_empty()) {
+                write_json(&self.attempt(work).file(SEEN), &true)?;
+            }
             let overdue = all_along.get_or_insert_with(|| running.clone());
             overdue.retain(|unit| running.contains(unit));
             let now = RunningJobs { units: running, count, unknown: false };
@@ -64,7 +70,10 @@ impl Steps {
     }
 
     pub(crate) fn jobs_awaited(&self, work: &Work) -> Result<Postcheck, Failure> {
-        Ok(Postcheck::Proven(self.attempt(work).done("the wait has ended".to_owned())?))
+        let attempt = self.attempt(work);
+        let mut done = attempt.done("the wait has ended".to_owned())?;
+        done.outputs.extend(attempt.file(SEEN).exists().then(|| (JOBS_SEEN.to_owned(), true.to_string())));
+        Ok(Postcheck::Proven(done))
     }
 
     /// What precedes a stop: the site's command, and the last wait for jobs. Returns lines for people.

@@ -80,7 +80,9 @@ async fn jobs_that_outlast_the_wait_are_cut_off_and_counted() {
     let (host, command) = (host(root.path()), Some(inside(root.path(), "cat jobs")));
     let waiting = |wait| application(root.path(), Jobs { command: command.clone(), wait, ..Jobs::default() });
     let wait = work(Action::WaitForJobs(waiting(Millis(1))));
-    let overdue = reported(&wait, &carry_out(&host, &wait).await.unwrap());
+    let done = carry_out(&host, &wait).await.unwrap();
+    assert!(done.outputs.contains_key(lockkeeper_core::rollout::jobs::JOBS_SEEN));
+    let overdue = reported(&wait, &done);
     assert!(overdue.count == 2 && root.path().join("runs").exists());
     let stop = on(&Occasion::Planned { overdue: overdue.clone() }, stop(&waiting(FOREVER)));
     assert_eq!(reported(&stop, &carry_out(&host, &stop).await.unwrap()), overdue);
