@@ -62,6 +62,9 @@ fn set(proxy: &Proxy, drained: bool) {
 async fn steps_end_when_the_balancer_has_noticed_and_requests_are_done() {
     let (proxy, kind) = start("check").await;
     let step = |nth, action: fn(_) -> Action| proxy.step(&kind, nth, 60_000, action);
+    // The responders have just started, and on a busy machine HAProxy's second check comes later than `check` waits.
+    let known = async { while proxy.check(&step(0, Action::Drain)).await == Err("LK5514".into()) {} };
+    tokio::time::timeout(std::time::Duration::from_secs(120), known).await.unwrap();
     assert_eq!(proxy.check(&proxy.step(&kind, 0, 0, Action::Drain)).await, Ok(0));
     carry_out(&proxy.host, &step(1, Action::Admit)).await.unwrap();
     set(&proxy, true);

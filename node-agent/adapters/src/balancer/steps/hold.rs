@@ -24,7 +24,7 @@ const NO_GATE: &str = "no gate";
 
 pub(super) enum HoldingBalancer {
     Haproxy(Haproxy),
-    Nginx(Nginx),
+    Nginx(Box<Nginx>),
 }
 
 impl HoldingBalancer {
@@ -32,7 +32,7 @@ impl HoldingBalancer {
         let balancer = open(&spec.kind)?;
         match (balancer.as_kind::<Haproxy>(), balancer.as_kind::<Nginx>(), spec.hold) {
             (Some(haproxy), _, Some(hold)) => Ok((Self::Haproxy(haproxy.clone()), hold)),
-            (_, Some(nginx), Some(hold)) => Ok((Self::Nginx(nginx.clone()), hold)),
+            (_, Some(nginx), Some(hold)) => Ok((Self::Nginx(nginx.clone().into()), hold)),
             _ => Err(HostCode::HoldSetup.failure("this balancer cannot hold requests")),
         }
     }
